@@ -88,7 +88,7 @@ package struct CatalogSnapshot {
     self.context = context
   }
 
-  package func schema(_ oid: OID) -> SchemaDescriptor? { stored.index[oid]?.schema }
+  package func schema(_ oid: OID) -> SchemaDescriptor? { stored.schema(oid) }
   package func schema(named name: String) -> SchemaDescriptor? {
     stored.schema(named: name) ?? (name == SchemaDescriptor.temporaryAlias ? schema(.temporarySchema) : nil)
   }

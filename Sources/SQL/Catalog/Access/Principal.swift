@@ -145,16 +145,13 @@ package final class Principal {
   }
 
   package func hasAnyPrivilege(onTypedStorage table: String) -> Bool {
-    !StorageName.isStored(table) && !privileges(on: Securable(typedStorage: table)).isEmpty
+    !StorageName.isStored(table) && meets(TableGate.connection(to: .standard))
+      && !privileges(on: Securable(typedStorage: table)).isEmpty
   }
 
   private func findDirectPrivileges(on table: String) -> Privileges {
-    let object = Securable(typedStorage: table)
-    guard isSuperuser || !StorageName.isStored(table) && !Name(table).isReserved,
-      privileges(on: Securable(.standard)).contains(.connect),
-      privileges(on: Securable(SchemaDescriptor.standard, in: .standard)).contains(.usage)
-    else { return [] }
-    return privileges(on: object).subtracting(policy.audited(on: object))
+    guard isSuperuser || !StorageName.isStored(table) && !Name(table).isReserved else { return [] }
+    return TableGate(typedStorage: table).unauditedPrivileges(of: self)
   }
 
   /// Returns whether CREATEROLE lets this role change or grant another. It does not if that would lead to a superuser, a

@@ -8,6 +8,8 @@ package struct Securable: Sendable {
   /// The key of its access list in the policy.
   package let key: String
   package let database: OID
+  /// Set for a schema, and for a relation that is known by its descriptor.
+  package private(set) var oid: OID?
   package let name: String
   /// Nil for a database and for a table with named storage, whose owners are in their access lists.
   package var owner: String?
@@ -43,6 +45,7 @@ package struct Securable: Sendable {
     self.database = database.oid
     name = schema.name
     owner = schema.owner
+    oid = schema.oid
     if schema.isBuiltIn || schema.oid == SchemaDescriptor.standard.oid { publicPrivileges = .usage }
     if schema.oid.isTemporary { publicPrivileges = [.usage, .create] }
   }
@@ -83,6 +86,7 @@ package struct Securable: Sendable {
     switch relation {
     case .table(let table) where table.hasNamedStorage:
       self.init(storage: table.storage, name: table.name)
+      oid = table.oid
       securityRevision = table.rowSecurity.revision
     case .index(_, let table): self.init(.table(table), in: database)
     case .table(let table):
@@ -103,6 +107,7 @@ package struct Securable: Sendable {
     self.kind = kind
     key = Self.key(oid, in: database.oid) + "/relation"
     self.database = database.oid
+    self.oid = oid
     self.name = name
     self.owner = owner
   }

@@ -216,6 +216,8 @@ package final class StoredCatalog: Sendable {
     return nil
   }
 
+  package func schema(_ oid: OID) -> SchemaDescriptor? { index[oid]?.schema }
+
   func schema(named name: String) -> SchemaDescriptor? {
     for object in index.candidates(for: ObjectName(schema: name)) {
       if let schema = object.schema, schema.name == name { return schema }

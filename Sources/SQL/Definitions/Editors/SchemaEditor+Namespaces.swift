@@ -104,8 +104,9 @@ extension SchemaEditor {
     let occupancy = DatabaseOccupancy(node, access, notices)
     try occupancy.requireNoSessions(of: database, terminates: forces)
     try occupancy.seal(database, in: transaction)
+    let record = DroppedDatabase(database, in: try access.currentPolicy())
     try objectAccess.dropped(Securable(database))
     try write(.object(database.oid), nil)
-    try write(.droppedDatabase(token), database.json)
+    try write(.droppedDatabase(token), record.json)
   }
 }

@@ -5,7 +5,7 @@ import FSSQLSession
 import FSSchema
 import FSTables
 
-/// Checks that a user may read changes. The checks throw 42501.
+/// Checks that a user may read changes: the role `fs_changes`, and the `TableGate` of each table. The checks throw 42501.
 ///
 /// A feed can read a dropped table, whose name may belong to another one by now. Privileges are therefore looked up by the
 /// identity of the stored table, never by its name alone.
@@ -23,16 +23,15 @@ struct FeedAccess {
   func authorize(_ table: Table?, isAudited: Bool = false) throws {
     try access.require(.changes, to: "read changes")
     guard let table else { return try access.require(.readAllData, to: "read the changes of all tables") }
+    try authorizeDatabase(of: table.name)
     guard let source = try sources.source(table) else {
       guard StorageName.isStored(table.name) else { return try authorize(implicit: table, isAudited: isAudited) }
       return try access.require(.readAllData, to: "read the changes of a stored table")
     }
-    var requirements = source.requirements
-    let needsSnapshot = try WatchedRows.hasLostStorage(source, call) && access.unmet(requirements) != nil
-    if needsSnapshot || WatchedRows.applies(to: source, call) {
-      for position in requirements.indices { requirements[position].unfilteredTable = nil }
-    }
-    try check(requirements, isAudited: isAudited)
+    let whole = source.gate.requirements(.select, on: .whole)
+    let needsSnapshot = try WatchedRows.hasLostStorage(source, call) && access.unmet(whole) != nil
+    let isFiltered = needsSnapshot || WatchedRows.applies(to: source, call)
+    try check(isFiltered ? source.gate.requirements(.select, on: .visibleRows) : whole, isAudited: isAudited)
     if needsSnapshot { throw Problem.replaced(source.table.descriptor) }
     // An access list under the storage's name may have been a successor's, unless the table is still current.
     guard source.table.descriptor.hasNamedStorage, source.end == nil, try !readsAllRows(),
@@ -41,16 +40,25 @@ struct FeedAccess {
     try FeedAccess(call, FeedSources(call)).authorize(table)
   }
 
+  /// Checks CONNECT for the database of a stored table. That also protects what has no gate: indexes and the catalog.
+  func authorizeDatabase(of storage: String) throws {
+    guard !access.isAdministrator else { return }
+    switch try sources.database(of: storage) {
+    case .existing(let database): try check([TableGate.connection(to: database)], isAudited: false)
+    case .dropped(let record, _):
+      try access.require("permission denied for database \(record.descriptor.name)", record.admits)
+    // Without its definitions, nothing of it is shown.
+    case .removed: break
+    }
+  }
+
   private func check(_ requirements: [Requirement], isAudited: Bool) throws {
-    if try isAudited || access.unmet(requirements) != nil { try access.authorize(requirements) }
+    if try isAudited || access.unmet(requirements) != nil { try access.authorize(tableUse: requirements) }
   }
 
   /// The access list of an implicit table is stored under its name, and so applies only while the table has that name.
   private func authorize(implicit table: Table, isAudited: Bool) throws {
-    let byName = [
-      Requirement(object: Securable(SchemaDescriptor.standard, in: .standard), privileges: .usage),
-      Requirement(object: Securable(typedStorage: table.name), privileges: .select),
-    ]
+    let byName = TableGate(typedStorage: table.name).requirements(.select, on: .whole)
     guard try !readsAllRows() else { return try check(byName, isAudited: isAudited) }
     // The list is read first. If the table is current afterwards, that list was not a successor's.
     let unmet = try access.unmet(byName)
@@ -59,7 +67,7 @@ struct FeedAccess {
     if let converted = try requirements(ofConversionOf: retention.lineage(of: table.id)) {
       return try check(converted, isAudited: isAudited)
     }
-    if retention.isCurrent(table.id) { try access.authorize(byName) }
+    if retention.isCurrent(table.id) { try access.authorize(tableUse: byName) }
     try access.require(.readAllData, to: "read the changes of a dropped table")
     try check(byName, isAudited: isAudited)
   }
@@ -78,7 +86,7 @@ struct FeedAccess {
     guard let lineage else { return nil }
     return try sources.reading(.standard) { transaction in
       let table = transaction.stored.convertedTables.first { $0.conversion?.lineage == lineage.rawValue }
-      return table.map { call.requirements(.select, on: $0) }
+      return table.map { call.gate(of: $0).requirements(.select, on: .whole) }
     }
   }
 }

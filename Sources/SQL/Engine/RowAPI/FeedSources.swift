@@ -24,8 +24,8 @@ struct FeedSource {
   let table: RowTable
   let database: DatabaseDescriptor
   let schemaName: String
-  /// What a consumer of its rows needs.
-  let requirements: [Requirement]
+  /// That of the table as it is now, unless it has been dropped.
+  let gate: TableGate
   /// Nil while the stored table is in use.
   let end: End?
   /// When a restore has published the table. Earlier changes of its storage were never visible.
@@ -41,14 +41,15 @@ final class FeedSources {
   enum Database {
     case existing(DatabaseDescriptor)
     /// Its catalog is kept for the subscriptions that have not passed the drop.
-    case dropped(DatabaseDescriptor, at: Timestamp)
+    case dropped(DroppedDatabase, at: Timestamp)
     /// It was dropped, and its definitions are gone. The name is nil if release 1.0 has dropped it.
     case removed(name: String?, at: Timestamp)
 
     /// Nil unless its catalog can be read.
     var descriptor: DatabaseDescriptor? {
       switch self {
-      case .existing(let database), .dropped(let database, _): database
+      case .existing(let database): database
+      case .dropped(let record, _): record.descriptor
       case .removed: nil
       }
     }
@@ -99,11 +100,11 @@ final class FeedSources {
     let state = try call.node.autonomously { try $0.inspect([catalog.key(.droppedDatabase(token))], .snapshot)[0] }
     guard let row = state.row, let droppedAt = state.version else { return .existing(.standard) }
     let json = Array(KeyValueTable.value(in: row))
-    let database = try json.isEmpty ? nil : DatabaseDescriptor(json: json)
-    guard let database, CatalogTable(database, in: call.node.engine.directory) != nil else {
-      return .removed(name: database?.name, at: droppedAt)
+    let record = try json.isEmpty ? nil : DroppedDatabase(json: json)
+    guard let record, CatalogTable(record.descriptor, in: call.node.engine.directory) != nil else {
+      return .removed(name: record?.descriptor.name, at: droppedAt)
     }
-    return .dropped(database, at: droppedAt)
+    return .dropped(record, at: droppedAt)
   }
 
   /// Returns nil for an index, a table without columns, an implicit table, SQL's own tables, and a table whose definition is gone.
@@ -127,7 +128,7 @@ final class FeedSources {
         FeedSource(
           table: try RowTable(table, call.statement), database: .standard,
           schemaName: transaction.catalog.schema(table.schema)?.name ?? "",
-          requirements: call.requirements(.select, on: table), end: nil, restoredAt: nil)
+          gate: call.gate(of: table), end: nil, restoredAt: nil)
       }
     }
     // The descriptor was read first. If the stored table is current afterwards, the descriptor was not a successor's.
@@ -171,7 +172,7 @@ final class FeedSources {
       return FeedSource(
         table: try RowTable(table, call.statement), database: database,
         schemaName: catalog.schema(table.schema)?.name ?? "",
-        requirements: call.requirements(.select, on: table), end: owner.droppedAt.map { .dropped(at: $0) },
+        gate: call.gate(of: table), end: owner.droppedAt.map { .dropped(at: $0) },
         restoredAt: try StorageName.isRestored(storage)
           ? transaction.storage.inspect([claim], .snapshot)[0].version : nil)
     }
@@ -193,7 +194,7 @@ final class FeedSources {
     withoutList.typedStorage = nil
     return FeedSource(
       table: try RowTable(table, call.statement), database: transaction.database, schemaName: retired.schemaName,
-      requirements: call.requirements(.select, on: current ?? withoutList),
+      gate: call.gate(of: current ?? withoutList),
       end: retired.isReplaced ?? (current != nil) ? .replaced(at: retiredAt) : .dropped(at: retiredAt),
       restoredAt: StorageName.isRestored(storage) ? retired.claimedAt.map { Timestamp($0) } : nil)
   }

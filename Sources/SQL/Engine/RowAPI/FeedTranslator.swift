@@ -85,7 +85,7 @@ final class FeedTranslator {
     // The page may have changes that are later than a revocation, so it is checked once it has been read.
     let access = FeedAccess(call, sources)
     if !call.access.isAdministrator, followed == nil || tables.isEmpty { try access.authorize(followed) }
-    for table in tables { try access.authorize(table, isAudited: true) }
+    for table in tables where try mayShowDatabase(of: table.name) { try access.authorize(table, isAudited: true) }
     var events: [FeedEvent] = []
     var rest = page.events[...]
     if !call.access.isAdministrator, let followed, let source = try sources.source(followed),
@@ -185,6 +185,12 @@ final class FeedTranslator {
 
   /// Keeps an event of the default schema in the node's form.
   private func unchanged(_ event: FeedEvent) -> [FeedEvent] { followsOneTable || call.isInDefaultSchema ? [event] : [] }
+
+  /// Returns false if the scope leaves out all events from the database of a stored table.
+  private func mayShowDatabase(of storage: String) throws -> Bool {
+    try followsOneTable || isUnscoped
+      || sources.database(of: storage).descriptor?.name ?? call.database.name == call.database.name
+  }
 
   private func inScope(_ changes: [SQLChange]) -> [FeedEvent] {
     let scope = TableScope(call.database, schema: call.schemaName)
@@ -288,7 +294,10 @@ final class FeedTranslator {
 
   /// Returns a drop for each table of a dropped database.
   private func drops(of database: DatabaseDescriptor, at mark: TimeMark) throws -> [SQLChange] {
-    guard try readableDatabase(of: database.catalogName) != nil else { return [] }
+    guard try readableDatabase(of: database.catalogName) != nil, try mayShowDatabase(of: database.catalogName) else {
+      return []
+    }
+    try FeedAccess(call, sources).authorizeDatabase(of: database.catalogName)
     return try sources.reading(database) { transaction in
       transaction.catalog.tables.map { table in
         SQLChange(

@@ -18,8 +18,6 @@ final class RowCall {
   let database: DatabaseDescriptor
   /// The access policy when the call began, or when its rows were last authorized.
   var policy: AccessPolicy
-  /// Set by `authorizeRows` if the privileges on whole tables do not decide the call.
-  var restrictions: RowRestrictions?
   /// Whether the node has refused the call although the descriptors had allowed it.
   private var hasMetFence = false
   /// Whether an attempt has found no leader. That then explains why the call's deadline has passed.
@@ -144,6 +142,9 @@ final class RowCall {
   func entry(_ name: String) -> RowTables.Entry? { tables.find(name, in: schemaName, session.transaction) }
   func find(_ name: String) -> TableDescriptor? { entry(name)?.descriptor }
 
+  /// Returns the gate of a table in the catalog of the current transaction, which may be in another database than the call.
+  func gate(of table: TableDescriptor) -> TableGate { TableGate(table, in: currentTransaction.database, catalog) }
+
   /// Returns a table that the call has already used. It needs no transaction.
   func compiledTable(_ name: String) -> RowTable? { tables.compiled(name, in: schemaName) }
 
@@ -168,7 +169,7 @@ final class RowCall {
 
   /// Throws `NoSQLTable` if the node can serve a call about these tables.
   func requireSQL(among names: [String]) throws {
-    guard request.transaction == nil, request.scope.lease == nil, restrictions == nil, names.allSatisfy(mayPassToNode)
+    guard request.transaction == nil, request.scope.lease == nil, names.allSatisfy(mayPassToNode)
     else { return }
     throw NoSQLTable()
   }

@@ -10,7 +10,7 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Serves a get, a lookup or a scan.
+/// Serves a get, a lookup or a scan. An instance exists only with a permit.
 struct RowReads {
   /// The rows of one table that a call asks for.
   private struct Query {
@@ -30,6 +30,7 @@ struct RowReads {
   }
 
   private let call: RowCall
+  private let permit: RowPermit
   private var transaction: SQLTransaction { call.currentTransaction }
   private var bytesMax: Int { call.request.responseBytesMax }
   private var source: LargeValueReader.Source { call.request.transaction?.lock == nil ? .snapshot : .lockedRow }
@@ -39,9 +40,7 @@ struct RowReads {
   /// The rows that a scan under row-level security reads at a time.
   private static let testedRows = 256
 
-  init(_ call: RowCall) { self.call = call }
-
-  func run() throws -> Reply {
+  static func run(_ call: RowCall) throws -> Reply {
     var operation = call.request.operation
     var snapshot = Timestamp?.none
     var isFollower = false
@@ -53,7 +52,7 @@ struct RowReads {
       operation = read
       isFollower = true
     }
-    if snapshot == nil, var reply = try latestRow(operation) {
+    if snapshot == nil, var reply = try latestRow(operation, call) {
       if isFollower, reply.problem == nil { reply.staleness = Nanoseconds(0) }
       return reply
     }
@@ -63,11 +62,15 @@ struct RowReads {
       return try body.withBytes { try LookupRequest($0).table }
     }
     return try call.transaction(.repeatableRead, at: snapshot) { transaction in
-      try call.authorizeRows()
-      if !operation.scansIndex, reads.allSatisfy(isEncodedForStorage) { try call.requireSQL(among: names) }
-      let queries = try reads.map(query)
+      let reader = RowReads(call: call, permit: try .forReading(call))
+      if !reader.permit.isRestricted, !operation.scansIndex, reads.allSatisfy(reader.isEncodedForStorage) {
+        try call.requireSQL(among: names)
+      }
+      let queries = try reads.map(reader.query)
       var reply =
-        if case .lookups = operation { try combined(queries, of: reads) } else { try read(queries[0], after: 0) }
+        if case .lookups = operation { try reader.combined(queries, of: reads) } else {
+          try reader.read(queries[0], after: 0)
+        }
       guard reply.problem == nil else { return reply }
       // The leader's answer is never stale.
       if isFollower { reply.staleness = Nanoseconds(0) }
@@ -83,16 +86,17 @@ struct RowReads {
   /// catalog is confirmed together with the row.
   ///
   /// - Returns: Nil if the call is another read, if it needs large values, or if anything fails that the cached catalog or a failover could explain.
-  private func latestRow(_ read: Operation) throws -> Reply? {
+  private static func latestRow(_ read: Operation, _ call: RowCall) throws -> Reply? {
     guard call.request.transaction == nil, read.readsOneRow else { return nil }
     return try call.withCachedCatalog { transaction in
-      guard call.isAllowedWithoutAudit(), let query = try? query(read), !query.table.descriptor.isImplicit,
+      guard let reader = RowPermit.ifUnaudited(call).map({ RowReads(call: call, permit: $0) }),
+        let query = try? reader.query(read), !query.table.descriptor.isImplicit,
         case .row(let values) = query.target, let layout = try? query.table.layout(), let key = layout.uniqueKey(values)
       else { return nil }
       do {
         guard let (row, etag) = try transaction.committedRow(key) else { throw Self.rowNotFound }
         guard try query.table.largeValues(of: row, in: layout, columns: query.columns).isEmpty else { return nil }
-        return try reply(with: KeyedRow(key: key, row: row), etag: etag, to: query, layout)
+        return try reader.reply(with: KeyedRow(key: key, row: row), etag: etag, to: query, layout)
       } catch let error where error.allowsRetry {
         call.noteRetry(after: error)
         return nil
@@ -147,7 +151,7 @@ struct RowReads {
 
   private func query(_ read: Operation) throws -> Query {
     func columns(_ table: RowTable, _ text: [UInt8]?) throws -> [Int] {
-      try text.map { try $0.withBytes(table.facade.projection) } ?? table.allPositions
+      try text.map { try $0.withBytes(table.facade.projection) } ?? permit.defaultPositions(of: table)
     }
     switch read {
     case .get(let path, let names):
@@ -168,7 +172,7 @@ struct RowReads {
   private func query(lookup body: [UInt8]) throws -> Query {
     let request = try body.withBytes { try LookupRequest($0) }
     let table = try call.table(request.table)
-    var columns = request.columns == nil ? table.allPositions : []
+    var columns = request.columns == nil ? permit.defaultPositions(of: table) : []
     for name in request.columns ?? [] { columns.append(try table.facade.projected(Array(name.utf8), after: columns)) }
     guard case .array(let elements) = try JSONValue.parse(Array(body[request.keys])) else {
       throw Rejection(.invalidJSON, "keys must be an array.")
@@ -196,7 +200,7 @@ struct RowReads {
       let scan = ScanQuery(typed, table: read.table.name)
       target = .page(scan, encoding.description.isSQL ? nil : try KeyRange(table.layout().stored, typed))
     }
-    let columns = read.columns?.compactMap(table.facade.column(id:)) ?? table.allPositions
+    let columns = read.columns?.compactMap(table.facade.column(id:)) ?? permit.defaultPositions(of: table)
     return Query(table: table, columns: columns, format: .typed, target: target)
   }
 
@@ -205,7 +209,7 @@ struct RowReads {
   /// `earlier` is the size of the response so far, in bytes.
   private func read(_ query: Query, after earlier: Int) throws -> Reply {
     // The existence of a row and the cursor of a page reveal keys.
-    try call.restrictions?.require(.select, at: query.columns + query.table.keyPositions, of: query.table.descriptor)
+    try permit.require(.select, at: query.columns + query.table.keyPositions, of: query.table.descriptor)
     let layout = try query.table.layout()
     var reply = Reply(outcome: .result)
     func append(_ row: KeyedRow, to body: inout [UInt8]) throws {
@@ -244,7 +248,7 @@ struct RowReads {
   /// Returns nil for a row that a policy hides. Such a row is not locked.
   private func states(_ keys: [[UInt8]], of table: RowTable) throws -> [RowState?] {
     let read = call.request.transaction?.lock.map(SessionRead.locked) ?? .snapshot
-    guard call.restrictions != nil else { return try transaction.storage.inspect(keys, read) }
+    guard permit.isRestricted else { return try transaction.storage.inspect(keys, read) }
     var states = try visibleStates(keys, of: table, .snapshot, from: .snapshot)
     guard call.request.transaction?.lock != nil else { return states }
     let positions: [Int] = keys.indices.filter { states[$0] != nil }
@@ -259,8 +263,7 @@ struct RowReads {
     let event: PolicyEvent = call.request.transaction?.lock == nil ? .select : .update
     return try zip(keys, transaction.storage.inspect(keys, read)).map { (key: [UInt8], state: RowState) -> RowState? in
       guard let row = state.row else { return state }
-      let violation = try call.restrictions?.violation(
-        by: KeyedRow(key: key, row: row), of: table.descriptor, in: table.layout(), for: event, from: source)
+      let violation = try permit.violation(by: KeyedRow(key: key, row: row), of: table, for: event, from: source)
       return violation == nil ? state : nil
     }
   }
@@ -306,9 +309,9 @@ struct RowReads {
     let limit = try scan.withParameters { try ReadWriter.limit($0.limit, table.facade) }
     var entries: [KeyedRow] = []
     var rest: KeyRange?
-    if let restrictions = call.restrictions {
-      try restrictions.require(
-        .select, at: (index?.usedColumns ?? []).map(table.descriptor.position(ofColumn:)), of: table.descriptor)
+    try permit.require(
+      .select, at: (index?.usedColumns ?? []).map(table.descriptor.position(ofColumn:)), of: table.descriptor)
+    if permit.isRestricted {
       (entries, rest) = try visiblePage(range, limit: limit, of: table, isIndex: index != nil)
     } else if !range.isEmpty {
       (entries, rest) = try transaction.storage.execute([.scan(range, limit: limit, .ifSerializable)])[0].page

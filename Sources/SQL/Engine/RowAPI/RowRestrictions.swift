@@ -8,7 +8,7 @@ import FSSQLSyntax
 import FSSQLTypes
 import FSTables
 
-/// Applies column privileges and row-level security to one call of the row API. A call that is subject to neither keeps no instance.
+/// Applies column privileges and row-level security to rows that no plan reads. A call of the row API reaches it through its `RowPermit`.
 ///
 /// A hidden row is reported as missing. A write finds its row by the key, so the policies for SELECT apply to it too, as they do to
 /// an UPDATE with a WHERE clause.

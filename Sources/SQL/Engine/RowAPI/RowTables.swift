@@ -34,20 +34,10 @@ final class RowTables {
     }
 
     /// Returns what the session's user may do with all rows without an audit record.
-    func unauditedPrivileges(of access: SessionAccess, _ statements: StatementStack, in policy: AccessPolicy)
-      -> Privileges
-    {
+    func unauditedPrivileges(of access: SessionAccess, _ session: SessionState, in policy: AccessPolicy) -> Privileges {
       if let known = privileges.value(for: access.identity.loginUser, in: policy) { return known }
-      let usage = statements.current.cachedNames.usage(ofSchemaOf: .table(descriptor), in: statements.current.database)
-      let usesSchema = usage.allSatisfy {
-        access.unauditedPrivileges(on: $0.object, in: policy).isSuperset(of: $0.privileges)
-      }
-      let isRestricted =
-        descriptor.rowSecurity.isEnabled
-        && access.principal(in: policy).policies(of: descriptor, in: statements.current.database.oid) != nil
-      let held =
-        usesSchema && !isRestricted
-        ? access.unauditedPrivileges(on: access.securable(.table(descriptor)), in: policy) : []
+      let gate = TableGate(descriptor, in: session.transaction.database, session.transaction.catalog)
+      let held = gate.unauditedPrivileges(of: access.principal(in: policy))
       privileges.set(held, for: access.identity.loginUser, in: policy)
       return held
     }

@@ -41,8 +41,8 @@ struct RowWrites {
     items = try WriteItem.items(of: operation)
   }
 
-  /// Deletes rows by their state keys, without a check of privileges. The table's descriptor must be locked.
-  static func delete(_ keys: [[UInt8]], from table: RowTable, _ call: RowCall) throws {
+  /// Deletes rows by their state keys. The table's descriptor must be locked.
+  static func delete(_ keys: [[UInt8]], from table: RowTable, _ permit: RowPermit, _ call: RowCall) throws {
     let writes = try RowWrites(call, .delete(RowPath(table: table.descriptor.name, key: []), .none))
     let writer = try table.writer()
     var rest = keys.map { Step(kind: .delete, condition: .none, table: table, key: $0, assignments: []) }[...]
@@ -50,7 +50,7 @@ struct RowWrites {
       let run = firstRun(of: rest)
       rest = rest.dropFirst(run.count)
       var results = Results()
-      try writer.run { try writes.apply(run, with: writer, adding: &results) { _ in } }
+      try writer.run { try writes.apply(run, with: writer, permit, adding: &results) { _ in } }
       // A missing row keeps its whole run from being written. A new transaction finds the rows that are left.
       guard results.outcomes.last?.isSuccess != false || run.count == 1 else { throw StaleCatalog() }
     }
@@ -62,7 +62,7 @@ struct RowWrites {
     do {
       return reply(
         try call.transaction(readsOnlyLockedRows: true) { transaction in
-          let steps = try lockTables(transaction) { first in
+          let (steps, permit) = try lockTables(transaction) { first in
             write = try key.map { key in
               let anchor = first.key.isEmpty ? try first.table.anchor(for: key) : first.key
               return IdempotentWrite(key: key, anchor: anchor, fingerprint: fingerprint)
@@ -76,15 +76,17 @@ struct RowWrites {
             }
             try transaction.storage.addDeferred(.setAnchor(write.anchor))
           }
-          guard let lease = call.request.scope.lease else { return try finish(apply(steps), write, transaction) }
+          guard let lease = call.request.scope.lease else {
+            return try finish(apply(steps, permit), write, transaction)
+          }
           #if PLANTED_BUGS
             if PlantedBug.clientLeaseTokenFromBegin.isPlanted, case let begin = transaction.storage.beginTimestamp {
-              let result = try finish(apply(steps, attachingTo: lease), write, transaction)
+              let result = try finish(apply(steps, permit, attachingTo: lease), write, transaction)
               guard case .batch(let outcomes) = result else { return result }
               return .batch(outcomes.map { $0.committed(at: begin ?? .zero) })
             }
           #endif
-          return try finish(apply(steps, attachingTo: lease), write, transaction)
+          return try finish(apply(steps, permit, attachingTo: lease), write, transaction)
         })
     } catch let error where write != nil && error.mayFollowFromEarlierAttempt {
       let earlier = try write.flatMap { write in try call.transaction { try $0.earlierResult(of: write) } }
@@ -139,11 +141,12 @@ struct RowWrites {
   // MARK: - Parsing
 
   /// Locks the definitions of the tables, and parses the operations with them. `noteFirst` gets the first one.
-  private func lockTables(_ transaction: SQLTransaction, noteFirst: (Step) throws -> Void) throws -> [Step] {
+  private func lockTables(_ transaction: SQLTransaction, noteFirst: (Step) throws -> Void) throws -> ([Step], RowPermit)
+  {
     let names = items.count == 1 ? [items[0].table] : Set(items.map(\.table)).sorted()
     let authorized = transaction.stored
-    try call.authorizeRows()
-    if !operation.isComputedWrite { try call.requireSQL(among: names) }
+    var permit = try RowPermit.forWriting(call)
+    if !operation.isComputedWrite, !permit.isRestricted { try call.requireSQL(among: names) }
     try call.currentTransaction.checkWritable("a write")
     // Locking may load a newer catalog, in which the names are those of other tables.
     var locked: StoredCatalog?
@@ -151,15 +154,16 @@ struct RowWrites {
       locked = transaction.stored
       try transaction.lockDescriptors(names.compactMap { call.find($0).flatMap { $0.isImplicit ? nil : $0.oid } })
     }
-    if transaction.stored !== authorized { try call.authorizeRows() }
-    return try items.enumerated().map { position, item in
+    if transaction.stored !== authorized { permit = try .forWriting(call) }
+    let steps = try items.enumerated().map { position, item in
       try attributing(to: position) {
         let step = try Step(item, call)
-        if let restrictions = call.restrictions { try step.requireColumns(restrictions) }
+        if permit.isRestricted { try step.requireColumns(permit) }
         if position == 0 { try noteFirst(step) }
         return step
       }
     }
+    return (steps, permit)
   }
 
   private func attributing<Result>(
@@ -177,7 +181,9 @@ struct RowWrites {
   // MARK: - Applying
 
   /// Returns `batch`, `returned` for a computed write, or `batchFailed`.
-  private func apply(_ steps: [Step], noteInserted: (RowTable, _ key: [UInt8]) -> Void = { _, _ in }) throws
+  private func apply(
+    _ steps: [Step], _ permit: RowPermit, noteInserted: (RowTable, _ key: [UInt8]) -> Void = { _, _ in }
+  ) throws
     -> CommandResult
   {
     var results = Results()
@@ -194,16 +200,19 @@ struct RowWrites {
         let writer = try table.writer()
         try writer.run {
           switch steps[first].computation {
-          case .deletion(let deletion)?: results.add(.checked(nil), returning: try deletion.run(call, table, writer))
+          case .deletion(let deletion)?:
+            results.add(.checked(nil), returning: try deletion.run(call, permit, table, writer))
           case .insertion?:
-            let rows = try RowInsertions(call: call, table: table, writer: writer).insert(run.map { $0.assignments }) {
+            let rows = try RowInsertions(call: call, permit: permit, table: table, writer: writer).insert(
+              run.map { $0.assignments }
+            ) {
               current = $0.map { first + $0 }
             }
             for row in rows {
               results.add(.created(.zero), returning: row.json)
               noteInserted(table, row.key)
             }
-          case .increment?, nil: try apply(run, with: writer, adding: &results) { current = $0 }
+          case .increment?, nil: try apply(run, with: writer, permit, adding: &results) { current = $0 }
           }
         }
       }
@@ -222,7 +231,9 @@ struct RowWrites {
   }
 
   /// Like `apply`, and attaches the rows that are written to a lease.
-  @inline(never) private func apply(_ steps: [Step], attachingTo lease: ClientLeaseID) throws -> CommandResult {
+  @inline(never) private func apply(_ steps: [Step], _ permit: RowPermit, attachingTo lease: ClientLeaseID) throws
+    -> CommandResult
+  {
     /// An earlier attempt may have succeeded before the lease has ended. `run` looks for its record after such an error.
     func attributed<Result>(_ body: () throws -> Result) throws -> Result {
       do { return try body() } catch let problem as Problem {
@@ -236,7 +247,7 @@ struct RowWrites {
       try attacher.check(step.table.descriptor)
     }
     var rows = written.filter { !$0.isInsertion }.map { (table: $0.table, key: $0.key) }
-    let result = try apply(steps) { rows.append(($0, $1)) }
+    let result = try apply(steps, permit) { rows.append(($0, $1)) }
     if result.needsCommit { try attributed { try attacher.attach(rows) } }
     return result
   }
@@ -257,7 +268,7 @@ struct RowWrites {
   /// Adds the outcomes up to the first failure, in which case nothing is written. Calls `progress` with the position of the step
   /// that it is about to process, or with nil for work that concerns them all.
   private func apply(
-    _ steps: ArraySlice<Step>, with table: RowTableWriter, adding results: inout Results,
+    _ steps: ArraySlice<Step>, with table: RowTableWriter, _ permit: RowPermit, adding results: inout Results,
     progress: (Int?) -> Void
   ) throws {
     let writes = table.context.writes
@@ -276,9 +287,7 @@ struct RowWrites {
         if row.count > SQLLimits.smallValueBytes { call.node.noteValue(bytes: row.count) }
         return try table.writer.primary.decodeInline(key: step.key, row: row)
       }
-      if let restrictions = call.restrictions, let stored,
-        let hidden = try outcome(of: step, ifHidden: stored, restrictions)
-      {
+      if permit.isRestricted, let stored, let hidden = try outcome(of: step, ifHidden: stored, permit) {
         results.outcomes.append(hidden)
         if hidden.isSuccess { continue } else { return }
       }
@@ -308,7 +317,7 @@ struct RowWrites {
           table.withLargeValues(change), key: step.key, stored: stored, given: step.assignments,
           isPatch: step.kind == .patch)
       }
-      try call.restrictions?.check(
+      try permit.check(
         table.withLargeValues(change), isInsertion: old == nil, of: step.table.descriptor)
       if let increment = step.increment, let row = change.new {
         results.values[position] = try step.table.json(of: row, columns: increment.positions)
@@ -362,12 +371,11 @@ struct RowWrites {
   }
 
   /// Returns the outcome for a missing row if a policy hides the locked one. Throws 42501 if a put would then replace that row.
-  private func outcome(of step: Step, ifHidden stored: [UInt8], _ restrictions: RowRestrictions) throws -> RowOutcome? {
+  private func outcome(of step: Step, ifHidden stored: [UInt8], _ permit: RowPermit) throws -> RowOutcome? {
     let onlyReads = step.kind == .check || step.condition == .ifNoneMatch
     let event: PolicyEvent = onlyReads ? .select : step.kind == .delete ? .delete : .update
-    let violation = try restrictions.violation(
-      by: KeyedRow(key: step.key, row: stored), of: step.table.descriptor, in: step.table.layout(), for: event,
-      from: .lockedRow)
+    let violation = try permit.violation(
+      by: KeyedRow(key: step.key, row: stored), of: step.table, for: event, from: .lockedRow)
     guard let violation else { return nil }
     let outcome = Self.outcome(of: step.kind, step.condition, exists: false, etag: nil)
     if step.kind == .put, outcome.isSuccess { throw violation }

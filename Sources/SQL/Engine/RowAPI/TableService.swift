@@ -94,11 +94,12 @@ package final class TableService {
     tables.removeAll()
   }
 
+  /// A call may learn nothing about the database that it names without CONNECT, not even which tables exist.
   private func authorizeConnection(_ call: RowCall) throws {
     guard databases.value(for: session.identity.loginUser, in: call.policy) != call.database else { return }
-    let object = Securable(call.database)
-    guard session.access.unauditedPrivileges(on: object, in: call.policy).contains(.connect) else {
-      return try session.access.authorize([Requirement(object: object, privileges: .connect)])
+    let connection = TableGate.connection(to: call.database)
+    guard session.access.unauditedPrivileges(on: connection.object, in: call.policy).contains(.connect) else {
+      return try session.access.authorize([connection])
     }
     databases.set(call.database, for: session.identity.loginUser, in: call.policy)
   }
@@ -111,7 +112,7 @@ package final class TableService {
     case .feed(let feed): return try FeedTranslator(call).run(feed)
     case .idempotent(let key, let write): return try reply(to: call, writing: write, once: key)
     case let operation where operation.isRowWrite: return try reply(to: call, writing: operation, once: nil)
-    default: return try RowReads(call).run()
+    default: return try RowReads.run(call)
     }
   }
 

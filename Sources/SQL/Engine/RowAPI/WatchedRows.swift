@@ -77,6 +77,8 @@ struct WatchedRows {
 
   private func checkPolicies(wereTheSameAt checkpoint: Timestamp) throws {
     let table = source.table.descriptor
+    // A watch by the name of a stored table can be in another database, where the OID means another table.
+    guard source.database == call.database else { throw changedPolicies }
     let revision: Int?
     do {
       revision = try call.transaction(.repeatableRead, at: checkpoint) {

@@ -156,23 +156,23 @@ extension WriteStep {
   }
 
   /// Throws 42501 unless the user has the privileges on the columns. A put that may replace a row changes all columns outside the key.
-  func requireColumns(_ restrictions: RowRestrictions) throws {
+  func requireColumns(_ permit: RowPermit) throws {
     switch computation {
     case .increment(let increment)?:
-      try restrictions.require(.select, at: table.keyPositions + increment.positions, of: table.descriptor)
-      try restrictions.require(.update, at: increment.positions, of: table.descriptor)
+      try permit.require(.select, at: table.keyPositions + increment.positions, of: table.descriptor)
+      try permit.require(.update, at: increment.positions, of: table.descriptor)
       guard increment.newKey != nil else { return }
-      return try restrictions.require(.insert, at: table.keyPositions + increment.positions, of: table.descriptor)
+      return try permit.require(.insert, at: table.keyPositions + increment.positions, of: table.descriptor)
     case .insertion?:
-      return try restrictions.require(.insert, at: assignments.map { $0.position }, of: table.descriptor)
-    case .deletion?: return try restrictions.require(.select, at: table.keyPositions, of: table.descriptor)
+      return try permit.require(.insert, at: assignments.map { $0.position }, of: table.descriptor)
+    case .deletion?: return try permit.require(.select, at: table.keyPositions, of: table.descriptor)
     case nil: break
     }
     let needed = Privileges(kind, condition)
     let given: [Int] = assignments.map { $0.position }
     let updated: [Int] = kind == .put ? table.allPositions.filter { !table.keyPositions.contains($0) } : given
-    if needed.contains(.select) { try restrictions.require(.select, at: table.keyPositions, of: table.descriptor) }
-    if needed.contains(.insert) { try restrictions.require(.insert, at: given, of: table.descriptor) }
-    if needed.contains(.update) { try restrictions.require(.update, at: updated, of: table.descriptor) }
+    if needed.contains(.select) { try permit.require(.select, at: table.keyPositions, of: table.descriptor) }
+    if needed.contains(.insert) { try permit.require(.insert, at: given, of: table.descriptor) }
+    if needed.contains(.update) { try permit.require(.update, at: updated, of: table.descriptor) }
   }
 }

@@ -17,6 +17,8 @@ package final class SessionAccess {
   private var cached: (principal: Principal, loginUser: String)?
   /// Whether the directory of this generation has the policy's table.
   private var policyTable: (generation: UInt64, exists: Bool)?
+  /// A catalog that was found to be the latest after a policy had been read. No grant of that policy is newer than the catalog.
+  private var matchingVersions: (database: OID, catalog: [UInt8]?, policy: [UInt8]?)?
 
   /// Whether `usableSchemas` checks privileges. The node's own sessions and the row API name their schemas.
   package var checksSearchPath = false
@@ -348,6 +350,27 @@ package final class SessionAccess {
     try recordAccess(requirements, statement: statement())
   }
 
+  /// Like `authorize`, for the requirements of a `TableGate`. A connection is recorded when the call begins, and not for each table.
+  package func authorize(tableUse requirements: [Requirement]) throws {
+    if let unmet = try unmet(requirements) { throw try denial(unmet) }
+    try recordAccess(requirements.filter { $0.object.kind != .database })
+  }
+
+  /// Returns what has changed since the catalog of the transaction, or nil if that cannot matter. Call it after the privileges have been
+  /// checked.
+  ///
+  /// - Parameter evenUnderSamePolicy: Otherwise a change is ignored if the role's privileges are known to be older than that change.
+  package func supersededDefinitions(evenUnderSamePolicy: Bool) throws -> SupersededDefinitions? {
+    guard !isAdministrator else { return nil }
+    let transaction = session.transaction
+    let policy = try policy()
+    let versions = (transaction.database.oid, transaction.stored.version, policy.version)
+    if !evenUnderSamePolicy, let matchingVersions, matchingVersions == versions { return nil }
+    let superseded = try SupersededDefinitions(of: transaction, for: principal(in: policy))
+    if superseded == nil { matchingVersions = versions }
+    return superseded
+  }
+
   /// Returns the privileges on an object that the current role can use without an audit record.
   package func unauditedPrivileges(on object: Securable, in policy: AccessPolicy) -> Privileges {
     let held = isAdministrator ? object.kind.privileges : principal(in: policy).privileges(on: object)
@@ -373,12 +396,26 @@ package final class SessionAccess {
   /// Like `authorize`, for a plan that was made with a cached catalog. Throws `StaleCatalog` if that explains a denial.
   package func authorize(_ plan: StatementPlan, of statement: PreparedStatement) throws {
     guard !plan.requirements.isEmpty else { return }
-    if let (instance, scope) = statement.instance(of: plan),
-      try isCleared(instance, in: scope) || clear(instance, in: scope)
-    {
-      return
+    var isAllowed = false
+    if let (instance, scope) = statement.instance(of: plan) {
+      isAllowed = try isCleared(instance, in: scope) || clear(instance, in: scope)
     }
-    try authorizeFully(plan, of: statement)
+    if !isAllowed { try authorizeFully(plan, of: statement) }
+    // A routine that is not volatile reads at its caller's snapshot.
+    if let transaction = session.currentTransaction,
+      transaction.storage.isolation != .readCommitted || session.nested.innermost?.isReadOnly == true
+    {
+      try checkDefinitions(of: plan, in: transaction)
+    }
+  }
+
+  /// Checks that the privileges apply to a plan whose catalog may be much older than they are.
+  @inline(never) private func checkDefinitions(of plan: StatementPlan, in transaction: SQLTransaction) throws {
+    guard let superseded = try supersededDefinitions(evenUnderSamePolicy: false) else { return }
+    do { try superseded.check(plan.requirements) } catch {
+      let planned = transaction.stored
+      throw try session.names().catalog.stored === planned ? error : StaleCatalog()
+    }
   }
 
   @inline(never) private func authorizeFully(_ plan: StatementPlan, of statement: PreparedStatement) throws {

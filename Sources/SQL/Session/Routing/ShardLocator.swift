@@ -18,14 +18,16 @@ package struct ShardLocator {
   {
     if showsKeys(of: table, in: database, to: principal) { return true }
     let object = Securable(.table(table), in: database)
-    guard !principal.privileges(onAnyColumnOf: object).isEmpty, let stored = node.directory.table(named: table.storage)
+    guard principal.meets(TableGate.connection(to: database)), !principal.privileges(onAnyColumnOf: object).isEmpty,
+      let stored = node.directory.table(named: table.storage)
     else { return false }
     return onLane { $0.isSplitAtKey(stored) } == false
   }
 
   /// Returns whether a role may see the bounds of a table's shards, whatever they are.
   package func showsKeys(of table: TableDescriptor, in database: DatabaseDescriptor, to principal: Principal) -> Bool {
-    !principal.privileges(on: Securable(.table(table), in: database)).isEmpty
+    principal.meets(TableGate.connection(to: database))
+      && !principal.privileges(on: Securable(.table(table), in: database)).isEmpty
       && principal.policies(of: table, in: database.oid) == nil
   }
 

@@ -144,7 +144,9 @@ package final class AccessControl {
         return isStale || lease.isConfirmed(since: start, at: now) ? .denied(problem) : .waiting
       }
     }
-    guard rule == .tables, let operation else { return .allowed(scope) }
+    guard rule == .tables else { return .allowed(scope) }
+    // The node would serve typed storage in the request's own scope without a check.
+    guard let operation else { preconditionFailure("a request for tables has an operation that names them") }
     return .allowed(self.scope(for: operation, of: caller, in: scope, at: now))
   }
 

@@ -235,7 +235,10 @@ extension Route {
     case .feed(let options): .feed(.open(options))
     case .watch(let request): .feed(.open(request.options))
     case .restoreStorage(let operation, _): operation
-    default: nil
+    case .watchShards, .access, .sql, .probe, .openAPI, .rejected, .certificates, .encryption, .diagnostics,
+      .linkIdentity,
+      .warnings, .faults, .profile, .restore:
+      nil
     }
   }
 

@@ -32,7 +32,7 @@ struct LeaseAttacher {
 
   /// Throws unless the user may delete rows of the table, and nothing can make such a delete fail. Its descriptor must be locked.
   func check(_ table: TableDescriptor) throws {
-    try call.access.authorize([Requirement(object: call.access.securable(.table(table)), privileges: .delete)])
+    try call.access.authorize(tableUse: call.gate(of: table).requirements(.delete, on: .visibleRows))
     guard !table.isImplicit else {
       throw Problem(.conflict, "Table \(table.name) is being added to the catalog, and nothing was executed: retry.")
     }

@@ -88,9 +88,8 @@ struct LeaseDeleter {
     while let table = rest.first?.table {
       let run = rest.prefix { $0.table === table }
       rest = rest.dropFirst(run.count)
-      let requirement = Requirement(object: call.access.securable(.table(table.descriptor)), privileges: .delete)
-      try call.access.recordAccess([requirement], statement: "end of lease \(id)")
-      try RowWrites.delete(run.map(\.key), from: table, call)
+      let permit = try RowPermit.forEnd(ofLease: id, deletingFrom: table.descriptor, call)
+      try RowWrites.delete(run.map(\.key), from: table, permit, call)
       #if PLANTED_BUGS
         if PlantedBug.clientLeaseRowsDeletedApart.isPlanted, !rest.isEmpty {
           try transaction.commit()

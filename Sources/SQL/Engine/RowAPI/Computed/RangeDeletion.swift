@@ -21,10 +21,10 @@ struct RangeDeletion {
   private static let columnWork = 8
 
   /// The writer must be running. Returns the JSON of the result.
-  func run(_ call: RowCall, _ table: RowTable, _ writer: RowTableWriter) throws -> [UInt8] {
+  func run(_ call: RowCall, _ permit: RowPermit, _ table: RowTable, _ writer: RowTableWriter) throws -> [UInt8] {
     let memory = MemoryReservation(call.session.memory)
     defer { memory.releaseAll() }
-    let listed = try listKeys(call, table, memory)
+    let listed = try listKeys(call, permit, table, memory)
     let keys = listed.prefix(limit ?? .max)
     let triggers = table.descriptor.triggers.isEmpty ? nil : writer.interceptor
     var count: UInt64 = 0
@@ -32,7 +32,7 @@ struct RangeDeletion {
     // A trigger sees the deletions of the earlier rows.
     for part in Array(keys).chunks(ofCount: triggers == nil ? Batch.sizeMax : 1) {
       try call.node.checkInterrupt()
-      let changes = try lock(Array(part), call, table, writer, triggers)
+      let changes = try lock(Array(part), call, permit, table, writer, triggers)
       try writer.writer.apply(changes)
       try writer.context.flushWrites()
       try triggers?.recordRows(changes)
@@ -45,7 +45,9 @@ struct RangeDeletion {
   }
 
   /// Returns the keys of the visible rows, of which at least one is beyond the limit if there are any.
-  private func listKeys(_ call: RowCall, _ table: RowTable, _ memory: MemoryReservation) throws -> [[UInt8]] {
+  private func listKeys(_ call: RowCall, _ permit: RowPermit, _ table: RowTable, _ memory: MemoryReservation) throws
+    -> [[UInt8]]
+  {
     let storage = call.currentTransaction.storage
     // The snapshot must be later than the lock on the table's definition, or a rewritten table would appear empty.
     storage.beginStatement()
@@ -56,7 +58,7 @@ struct RangeDeletion {
       let wanted = min((limit ?? .max) - keys.count, SQLLimits.batchRowsMax - 1) + 1
       let page = try storage.execute([.scan(part, limit: wanted, .ifSerializable)])[0].page
       call.node.charge(work: 4 * page.rows.count)
-      for row in page.rows where try !isHidden(row, call, table, from: .snapshot) {
+      for row in page.rows where try permit.violation(by: row, of: table, for: .delete, from: .snapshot) == nil {
         try memory.add(row.key.count + Self.keyOverheadBytes)
         keys.append(row.key)
       }
@@ -67,7 +69,8 @@ struct RangeDeletion {
 
   /// Locks rows, and returns the deletions of those that are still to be deleted.
   private func lock(
-    _ keys: [[UInt8]], _ call: RowCall, _ table: RowTable, _ writer: RowTableWriter, _ triggers: RowInterceptor?
+    _ keys: [[UInt8]], _ call: RowCall, _ permit: RowPermit, _ table: RowTable, _ writer: RowTableWriter,
+    _ triggers: RowInterceptor?
   ) throws -> [TableWriter.Change] {
     let writes = writer.context.writes
     let layout = writer.writer.primary
@@ -77,7 +80,7 @@ struct RangeDeletion {
     return try rows.compactMap { row -> TableWriter.Change? in
       call.node.charge(work: Self.columnWork * table.allPositions.count)
       if row.row.count > SQLLimits.smallValueBytes { call.node.noteValue(bytes: row.row.count) }
-      guard try !isHidden(row, call, table, from: .lockedRow) else { return nil }
+      guard try permit.violation(by: row, of: table, for: .delete, from: .lockedRow) == nil else { return nil }
       var change = TableWriter.Change(old: (row.key, try layout.decodeInline(key: row.key, row: row.row)), new: nil)
       change.largeValues = try ReplacedValues.of(row.row, in: layout, unchanged: [])
       if let triggers {
@@ -88,12 +91,5 @@ struct RangeDeletion {
       }
       return try writer.writer.prepare(change, checking: writer.checker, writer.largeValues)
     }
-  }
-
-  private func isHidden(_ row: KeyedRow, _ call: RowCall, _ table: RowTable, from source: LargeValueReader.Source)
-    throws -> Bool
-  {
-    try call.restrictions?.violation(by: row, of: table.descriptor, in: table.layout(), for: .delete, from: source)
-      != nil
   }
 }

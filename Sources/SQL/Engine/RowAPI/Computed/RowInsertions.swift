@@ -18,6 +18,7 @@ import FSSQLTypes
 /// The lock on the new key makes a number unique. The clock only makes it likely to be free, and orders the rows roughly by age.
 struct RowInsertions {
   let call: RowCall
+  let permit: RowPermit
   let table: RowTable
   /// It must be running.
   let writer: RowTableWriter
@@ -44,7 +45,7 @@ struct RowInsertions {
       progress(number)
       try writer.interceptor?.generateColumns(in: &rows[number], given: given)
       let change = TableWriter.Change(new: rows[number])
-      try call.restrictions?.check(change, isInsertion: true, of: table.descriptor)
+      try permit.check(change, isInsertion: true, of: table.descriptor)
       changes.append(try writer.writer.prepare(change, checking: writer.checker, writer.largeValues))
       let key = try layout.key(layout.keyValues(of: rows[number]))
       keys.append((key, try table.json(of: rows[number], columns: table.keyPositions)))

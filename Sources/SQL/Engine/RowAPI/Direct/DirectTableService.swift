@@ -24,7 +24,6 @@ package final class DirectTableService {
   private let session: SessionState
   private let access: SessionAccess
   private let tables = RowTables()
-  private let allowedUsers = UserCache<Bool>()
   private let pages: DirectPages
 
   /// The work of a call, and the bytes of a body whose parsing is one more unit (`WorkCounter`).
@@ -79,21 +78,13 @@ package final class DirectTableService {
   /// Returns a table if its definition is current, and what the user may do with it without an audit record.
   private func table(_ name: String, in scope: TableScope) throws -> (RowTable, Privileges)? {
     let transaction = session.transaction
-    guard session.node.directory.generation > 0, let policy = access.leasedPolicy(), mayConnect(policy),
+    guard session.node.directory.generation > 0, let policy = access.leasedPolicy(),
       let entry = tables.find(name, in: scope.schema ?? SchemaDescriptor.standard.name, transaction),
       entry.isSelfContained
     else { return nil }
-    let privileges = entry.unauditedPrivileges(of: access, session.statements, in: policy)
+    let privileges = entry.unauditedPrivileges(of: access, session, in: policy)
     guard !privileges.isEmpty, try transaction.isCatalogKnownToBeLatest() else { return nil }
     return (try entry.table(for: session.statements), privileges)
-  }
-
-  private func mayConnect(_ policy: AccessPolicy) -> Bool {
-    if let known = allowedUsers.value(for: session.identity.loginUser, in: policy) { return known }
-    let isAllowed = access.unauditedPrivileges(on: Securable(session.identity.database), in: policy).contains(
-      .connect)
-    allowedUsers.set(isAllowed, for: session.identity.loginUser, in: policy)
-    return isAllowed
   }
 
   // MARK: - Reads

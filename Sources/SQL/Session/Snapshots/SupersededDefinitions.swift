@@ -1,0 +1,88 @@
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLSyntax
+import FSSQLTypes
+import FSTables
+
+/// Compares the catalog at a transaction's snapshot with the latest one (Docs/Decisions/0264).
+///
+/// Privileges are always the latest, and were granted for the latest definitions. After this, an older snapshot must not show `pay`:
+///
+///     ALTER TABLE staff DROP pay;  GRANT SELECT ON staff TO PUBLIC;
+///
+/// The same holds if a table has been dropped, moved or given away, or a view has been replaced. Only a role that owns both versions
+/// of a relation may use the old one.
+///
+/// Invariant: the latest catalog is read after the policy, so it has every change that has preceded a grant.
+package final class SupersededDefinitions {
+  private let transaction: SQLTransaction
+  private let policy: AccessPolicy
+  private let principal: Principal
+  private let latest: StoredCatalog
+
+  /// Returns nil if the transaction's catalog is the latest.
+  init?(of transaction: SQLTransaction, for principal: Principal) throws {
+    guard try !transaction.isCatalogKnownToBeLatest(), let location = try transaction.catalogLocation() else {
+      return nil
+    }
+    let node = transaction.node
+    let version = try node.perform(.getLatest([location.versionKey])).rows[0]
+    guard version != transaction.stored.version else { return nil }
+    let cached = node.catalog(of: transaction.database)
+    latest =
+      try cached.version == version
+      ? cached
+      : node.autonomously { try CatalogReader(location.table, in: $0, node).loadCommitted(transaction.database) }
+    self.transaction = transaction
+    self.principal = principal
+    policy = principal.policy
+  }
+
+  /// Throws unless requirements that are met also allow the definitions at the snapshot. The error is 40001, or 42501 if the client
+  /// has chosen the snapshot.
+  package func check(_ requirements: [Requirement]) throws {
+    for requirement in requirements where isSuperseded(requirement) {
+      throw SQLError(
+        transaction.storage.fixedSnapshot == nil ? .serializationFailure : .insufficientPrivilege,
+        "\(requirement.object.description) has been changed or dropped since the snapshot", hint: "Use a new snapshot.")
+    }
+  }
+
+  /// Returns the ids of the columns of a table that have been dropped since the snapshot, and that the role must not see.
+  package func hiddenColumns(of table: TableDescriptor) -> Set<UInt16> {
+    guard let (old, new) = versions(of: table.oid, for: principal), let new else { return [] }
+    return Self.droppedColumns(of: old, in: new)
+  }
+
+  private func isSuperseded(_ requirement: Requirement) -> Bool {
+    let user = requirement.role.map { Principal($0, in: policy) } ?? principal
+    guard let oid = requirement.object.oid, !user.isSuperuser else { return false }
+    guard requirement.object.kind != .schema else {
+      // Until the first grant, the privileges on a schema follow from the owner in its descriptor.
+      guard isShared(oid), let schema = latest.schema(oid) else { return false }
+      return !user.meets(
+        Requirement(object: Securable(schema, in: transaction.database), privileges: requirement.privileges))
+    }
+    guard let (old, found) = versions(of: oid, for: user) else { return false }
+    guard let new = found, new.owner == old.owner, new.identity.schema == old.identity.schema else { return true }
+    if case .view = old { return latest.row(of: oid) != transaction.stored.row(of: oid) }
+    return requirement.columns?.selected.isDisjoint(with: Self.droppedColumns(of: old, in: new)) == false
+  }
+
+  /// Returns a relation at the snapshot and now. Returns nil if the role may use the old version in any case.
+  private func versions(of oid: OID, for user: Principal) -> (old: Relation, new: Relation?)? {
+    guard isShared(oid), let old = transaction.stored.relation(oid) else { return nil }
+    let new = latest.relation(oid)
+    let ownsBoth = [old, new ?? old].allSatisfy { user.inherits($0.owner, in: transaction.database.oid) }
+    return ownsBoth ? nil : (old, new)
+  }
+
+  /// Whether the latest catalog knows an object better than the transaction does.
+  private func isShared(_ oid: OID) -> Bool {
+    !oid.isTemporary && transaction.definitions.changes?.writes.keys.contains(.object(oid)) != true
+  }
+
+  private static func droppedColumns(of old: Relation, in new: Relation) -> Set<UInt16> {
+    Set(old.columns.map(\.id)).subtracting(new.columns.map(\.id))
+  }
+}
