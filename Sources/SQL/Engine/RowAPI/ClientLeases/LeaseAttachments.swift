@@ -111,8 +111,9 @@ struct LeaseAttachments {
         throw Problem(
           .notSupported, "A row with this key cannot be attached to a lease, because JSON cannot express it.")
       }
-      let claim = LeaseClaim(
-        lease: id, isRestored: false, storage: storageHash(of: table), columns: try hashes(of: values, table))
+      var columns = try hashes(of: values, table)
+      if table.descriptor.rowSecurity.isEnabled { columns += try digest(of: values, at: table.allPositions, table) }
+      let claim = LeaseClaim(lease: id, isRestored: false, storage: storageHash(of: table), columns: columns)
       claims.append((entry.claimKey, claim.value))
       listed.append((listPrefix + entry.name, entry.value))
     }
@@ -165,6 +166,16 @@ struct LeaseAttachments {
     }
   }
 
+  /// Returns the first 128 bits of the SHA-256 of some values.
+  private func digest(of values: [Datum], at positions: [Int], _ table: RowTable) throws -> [LeaseClaim.Column] {
+    let json = try json(of: values, at: positions, table)
+    call.node.charge(work: json.count / 8)
+    let hash = Array(Digest.sha256(json))
+    return [0, 8].map { offset in
+      LeaseClaim.Column(id: LeaseClaim.digestID, hash: hash.withBytes { $0.littleEndian(offset, as: UInt64.self) })
+    }
+  }
+
   // MARK: - Finding the attached rows
 
   /// Reads the list at the transaction's snapshot.
@@ -209,6 +220,35 @@ struct LeaseAttachments {
     if state.visibleVersion == claimState.visibleVersion { return true }
     guard !claim.hasKeptEtag(inStorage: storageHash(of: row.table)) else { return false }
     return claim.hasValues(of: try hashes(of: values(of: KeyedRow(key: row.key, row: stored), row.table), row.table))
+  }
+
+  /// Returns those of the attached rows that the lease's owner may delete. The session must act as that owner, and the rows must be locked.
+  ///
+  /// A row that has the values with which it was attached has passed the policies then. Any other was changed later in the same
+  /// transaction, by whichever call or trigger, and is tested now.
+  func deletable(among attached: [Row]) throws -> [Row] {
+    guard attached.contains(where: { $0.table.descriptor.rowSecurity.isEnabled }) else { return attached }
+    let states = try storage.inspect(attached.map(\.key), .latest)
+    let claims = try storage.inspect(attached.map { leases.key($0.entry.claimKey) }, .latest)
+    let restrictions = RowRestrictions(call.access, call.statement)
+    return try attached.indices.filter { position in
+      let table = attached[position].table
+      guard table.descriptor.rowSecurity.isEnabled else { return true }
+      guard let stored = states[position].row, let claim = LeaseClaim.of(claims[position]) else { return false }
+      let row = KeyedRow(key: attached[position].key, row: stored)
+      return try wasTested(row, of: table, claim)
+        || restrictions.violation(by: row, of: table.descriptor, in: table.layout(), for: .delete, from: .lockedRow)
+          == nil
+    }.map { attached[$0] }
+  }
+
+  /// Whether a row has the values that it had when it was attached. Columns that have been added since do not count.
+  private func wasTested(_ row: KeyedRow, of table: RowTable, _ claim: LeaseClaim) throws -> Bool {
+    let values = try values(of: row, table)
+    guard !claim.digest.isEmpty else { return claim.hasValues(of: try hashes(of: values, table)) }
+    let ids = Set(claim.columns.map(\.id))
+    let positions = table.allPositions.filter { ids.contains(table.descriptor.columns[$0].id) }
+    return try claim.digest == digest(of: values, at: positions, table)
   }
 
   /// Removes entries from the list, and those of their claims that no other lease has taken over.

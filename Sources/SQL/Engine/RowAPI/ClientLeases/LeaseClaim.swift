@@ -9,13 +9,19 @@ import FSTables
 /// It is written with its row, so both have the same etag until the row is written again. A restore and a rewrite of the table give
 /// every row a new etag. The row's values then show whether it has been written since.
 ///
+/// The same etag does not mean the same values: the transaction can change the row again after it has attached it. Under row-level
+/// security the claim therefore has a *digest* of the values that have passed the policies. A client can find collisions of the columns'
+/// hashes, but not of the digest. It is stored as columns with the ID 0, which no table has, and which release 1.2 ignores.
+///
 ///     lease 8 | restored 1 | storage 4 | for each column: ID 2 | hash 8
 struct LeaseClaim {
   /// The hash of one of the row's values, in JSON.
-  struct Column {
+  struct Column: Equatable {
     let id: UInt16
     let hash: UInt64
   }
+
+  static let digestID: UInt16 = 0
 
   let lease: ClientLeaseID
   /// Set by `ClientLeaseTable.restoredClaim`.
@@ -52,6 +58,9 @@ struct LeaseClaim {
   /// Whether the claim and its row would still have the same etag if nobody had written the row. A standby keeps the etags of what it
   /// copies.
   func hasKeptEtag(inStorage present: UInt32) -> Bool { !isRestored && storage == present }
+
+  /// Empty if the table had no row-level security when the row was attached, or release 1.2 has attached it.
+  var digest: [Column] { columns.filter { $0.id == Self.digestID } }
 
   /// Whether a row has the claim's values. Columns that have been added or dropped since do not count.
   func hasValues(of row: [Column]) -> Bool {

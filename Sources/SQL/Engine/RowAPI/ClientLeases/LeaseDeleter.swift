@@ -11,8 +11,8 @@ import FSTables
 
 /// Deletes a lease that has ended, and its attached rows, in one transaction.
 ///
-/// These are ordinary deletes by the lease's owner, whose right to make them was checked when the rows were attached. The node's keeper
-/// repeats the call until it succeeds.
+/// These are ordinary deletes by the lease's owner, whose right to make them was checked when the rows were attached, except for a row
+/// that changed before the commit (`LeaseAttachments.deletable`). The node's keeper repeats the call until it succeeds.
 struct LeaseDeleter {
   private let id: ClientLeaseID
   /// It is in the default database.
@@ -83,7 +83,8 @@ struct LeaseDeleter {
     // A row that is no longer attached may be locked by somebody who has nothing to do with the lease.
     let candidates = try attachments.attached(among: listed)
     _ = try transaction.storage.lock(candidates.map(\.key), SessionLock(.update))
-    let rows = try attachments.attached(among: candidates).sorted { $0.key.lexicographicallyPrecedes($1.key) }
+    let attached = try attachments.attached(among: candidates)
+    let rows = try attachments.deletable(among: attached).sorted { $0.key.lexicographicallyPrecedes($1.key) }
     var rest = rows[...]
     while let table = rest.first?.table {
       let run = rest.prefix { $0.table === table }
