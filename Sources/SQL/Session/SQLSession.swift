@@ -32,7 +32,7 @@
 // - Client/: `Session` has a method for each message of PostgreSQL's protocol. It keeps the portals, and gives each
 //   statement a context. `StatementDispatcher` starts a statement, plans it again if the catalog has changed, and retries it
 //   after a conflict if it is the whole transaction. `TransactionBlocks` runs BEGIN, COMMIT and the savepoints.
-// - Repetition/: the effects of statements, and the loop that plans a statement again.
+// - Repetition/: the effects after which a statement cannot be repeated, and the switch that tests this.
 // - Idempotency/: runs a statement with an idempotency key.
 // - Copy/: the formats of COPY.
 // - Replication/: the commands of a replication connection.

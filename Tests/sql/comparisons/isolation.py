@@ -54,6 +54,7 @@ TOKEN = re.compile(r'#[^\n]*|\{[^}]*\}|\([^)]*\)|"(?:[^"]|"")*"|\w+')
 STEP_TIMEOUT = 40   # seconds for a step that waits for no lock
 GRACE = 2       # seconds for a wait that is expected to end
 PERMUTATIONS_MAX = 1000
+HAS_RELATED_CHANGES = os.environ.get("FS_TEST_STALE_CATALOG", "").startswith("related:")
 
 
 @dataclass
@@ -308,6 +309,9 @@ def classify(expected, actual, is_reduced):
     different = [(a, b) for a, b in pairs if a.value != b.value]
     if not different:
         return "same" if all(a.waited == b.waited and (not a.waited or a.ended == b.ended) for a, b in pairs) else "waits"
+    # The test switch has reported a change of one of the statement's tables, after the statement's first effect.
+    if HAS_RELATED_CHANGES and any(b.message == "the schema was changed concurrently" for _, b in different):
+        return "same"
     if not set(CONFLICTS) & set(ours):
         return "missed" if set(CONFLICTS) & set(theirs) else "differs"
     return "conflict" if different[0][0].state in CONFLICTS or different[0][1].state in CONFLICTS else "differs"

@@ -14,6 +14,8 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 
 from connection import Connection  # noqa: E402
 
+SCHEMA_CONFLICT = "the schema was changed concurrently"
+
 
 def result_lines(result):
     if result.state:
@@ -26,8 +28,12 @@ def matches_postgresql(path):
     return not path.read_text().startswith(("-- FileStore only.", "-- PostgreSQL 1"))
 
 
-def run(settings, path, records):
-    """Returns the number of statements whose result differs from the script's."""
+def run(settings, path, records, allows_schema_conflicts=False):
+    """Returns the number of statements whose result differs from the script's.
+
+    With `allows_schema_conflicts`, a statement may report that the schema was changed concurrently. Outside a transaction block it is
+    then repeated, which gives the script's results only if it has had no effect. Inside one, the script ends.
+    """
     connection, lines, output, failures = Connection(settings), path.read_text().splitlines(), [], 0
     connection.use_empty_schema("script")
     while lines:
@@ -37,6 +43,11 @@ def run(settings, path, records):
         output.append(statement)
         if statement and not statement.startswith("--"):
             result = connection.run(statement)
+            while allows_schema_conflicts and result.message == SCHEMA_CONFLICT and connection.is_idle:
+                result = connection.run(statement)
+            if allows_schema_conflicts and result.message == SCHEMA_CONFLICT:
+                connection.require("rollback; reset session authorization; reset all")
+                break
             output += result_lines(result)
             if not records and result_lines(result) != expected:
                 failures += 1

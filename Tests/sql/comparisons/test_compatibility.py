@@ -32,6 +32,20 @@ class Scripts(unittest.TestCase):
     def test_scripts_on_real_nodes(self):
         self.check(postgres.connection_string(Database(self.addCleanup).cluster), SCRIPTS)
 
+    def check_with_stale_catalogs(self, change):
+        """The session is on a follower, where each check of the catalog travels with a request (Docs/Internals/Testing.md)."""
+        switch = {"FS_TEST_STALE_CATALOG": f"{change}:{os.environ.get('FS_SEED', 1)}"}
+        settings = postgres.connection_string(Database(self.addCleanup, dict.fromkeys((1, 2, 3), switch)).cluster, 2)
+        self.assertEqual(sum(scripts.run(settings, path, False, allows_schema_conflicts=change == "related") for path in SCRIPTS), 0)
+
+    @marks.full
+    def test_scripts_beside_unrelated_schema_changes(self):
+        self.check_with_stale_catalogs("unrelated")
+
+    @marks.full
+    def test_scripts_beside_related_schema_changes(self):
+        self.check_with_stale_catalogs("related")
+
     @marks.full
     def test_scripts_on_postgresql(self):
         self.check(reference.start(self.addCleanup), list(filter(scripts.matches_postgresql, SCRIPTS)))

@@ -33,6 +33,11 @@ class Connection:
             raise ConnectionError(self.connection.error_message.decode())
         self.connection.notice_handler = lambda notice: None
 
+    @property
+    def is_idle(self):
+        """Whether the session is outside a transaction block."""
+        return self.connection.transaction_status == pq.TransactionStatus.IDLE
+
     def run(self, statement, binary=False, copy_data=b"", parameters=()):
         """Runs a statement. Values are text, or hexadecimal digits with `binary`; NULL is None."""
         text = statement.encode()

@@ -62,6 +62,7 @@ package final class Sequences {
 
   @inline(__always) func endStatement(_ node: NodeClient) {
     batches.isEnabled = false
+    node.staleCatalogs?.hasUsedSequence = false
     if !batches.isEmpty { batches.giveBackAll(node) }
   }
 
@@ -174,6 +175,7 @@ package final class Sequences {
     if stock.values.count > 0 { cached[sequence.descriptor.counter] = stock }
     latest[oid] = value
     lastUsed = oid
+    transaction.node.staleCatalogs?.hasUsedSequence = true
     return value
   }
 

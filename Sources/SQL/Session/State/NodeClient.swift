@@ -20,6 +20,8 @@ package final class NodeClient: StorageSession {
   /// Replaces `lock_timeout`. Changing the setting itself would discard what the session has compiled.
   package var lockTimeoutOverride: Nanoseconds?
   package var effects = StatementEffects()
+  /// Nil except in tests.
+  let staleCatalogs: StaleCatalogInjector?
   var traffic = DataTraffic()
   /// Whether a plan or a commit has used several colocation groups since the client's statement began.
   var hasCrossedGroups = false
@@ -51,6 +53,7 @@ package final class NodeClient: StorageSession {
     self.cursors = cursors
     self.tracer = tracer
     timer = StatementTimer(host, memory)
+    staleCatalogs = engine.staleCatalogFaults.map { StaleCatalogInjector($0, processID: identity.processID) }
   }
 
   /// Continues with the engine of another lane of the node.

@@ -85,6 +85,8 @@ package final class SQLEngine: Sendable {
   /// Nil where no connection to another server is possible, as in the simulator.
   package let subscriptions: (any SubscriptionCommands)?
   let extensionDirectory: ExtensionDirectory?
+  /// Nil except in tests.
+  let staleCatalogFaults: StaleCatalogFaults?
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
   private let state = SessionMutex(State())
@@ -100,8 +102,9 @@ package final class SQLEngine: Sendable {
     audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
     autoAnalyze: Bool = true, largeValues: LargeValueSettings = LargeValueSettings(),
     loads: LoadSettings = LoadSettings(), subscriptions: (any SubscriptionCommands)? = nil,
-    extensionDirectory: String? = nil, codeCache: CodeCache? = nil
+    extensionDirectory: String? = nil, codeCache: CodeCache? = nil, staleCatalogFaults: StaleCatalogFaults? = nil
   ) {
+    self.staleCatalogFaults = staleCatalogFaults
     self.extensionDirectory = extensionDirectory.map(ExtensionDirectory.init)
     self.largeValues = largeValues
     self.loads = loads

@@ -76,9 +76,16 @@ final class DescriptorLocks {
   private var period: UInt64 = 0
   /// Whether a detached table has been locked in this period.
   private(set) var usesSchemaKeys = false
+  private let staleCatalogs: StaleCatalogInjector?
 
   /// The descriptors that are remembered after their transaction.
   private static let rememberedMax = 512
+
+  init(_ staleCatalogs: StaleCatalogInjector?) { self.staleCatalogs = staleCatalogs }
+
+  @inline(__always) private func expected(_ row: [UInt8]?) -> [UInt8]? {
+    if let staleCatalogs { staleCatalogs.expected(descriptor: row) } else { row }
+  }
 
   /// Whether the descriptor in `catalog` remains valid for reading and locking rows.
   /// With `share`, it cannot change at all.
@@ -119,7 +126,7 @@ final class DescriptorLocks {
     #endif
     let descriptor = descriptor(oid, in: table, as: catalog)
     guard !descriptor.rowLock.isRequested(mode, in: period) else { return }
-    if storage.lock(descriptor.key, mode, expecting: descriptor.row) {
+    if storage.lock(descriptor.key, mode, expecting: expected(descriptor.row)) {
       descriptor.rowLock.noteGranted(mode, in: period)
     } else {
       descriptor.rowLock.pending = mode
@@ -158,7 +165,7 @@ final class DescriptorLocks {
       if mode.covers(.share) { descriptor.epoch = Epoch(key: key, row: row) }
       return
     }
-    if storage.lock(epoch.key, mode, expecting: epoch.row) {
+    if storage.lock(epoch.key, mode, expecting: expected(epoch.row)) {
       descriptor.epochLock.noteGranted(mode, in: period)
     } else {
       descriptor.epochLock.pending = mode

@@ -88,7 +88,7 @@ package final class SQLTransaction {
     let level = isolation.map(IsolationLevel.init) ?? session.settings.current.isolationLevel
     state = State(level, isReadOnly: session.settings.current.isReadOnly, session)
     storage = StorageTransaction(.main, isolation: level.isolation, within: outer, node)
-    locks = TransactionLocks(storage)
+    locks = TransactionLocks(storage, node.staleCatalogs)
     definitions = TransactionCatalog(of: database, storage, node)
     definitions.use(cached: node.catalog(of: database), with: session.temporary.schema)
     // The mode that the statement had in an earlier transaction does not apply to this one.
@@ -206,6 +206,7 @@ package final class SQLTransaction {
   /// Starts a statement. At read committed, it gets a new snapshot.
   package func beginStatement(isCounted: Bool) throws {
     if isCounted { state.statementCount += 1 }
+    node.staleCatalogs?.beginStatement()
     node.updateDirectory()
     try renewSnapshot()
     // At the other levels, even a statement that reads nothing fixes the snapshot.

@@ -198,15 +198,22 @@ package final class TransactionCatalog {
   /// Called when the snapshot changes, or a check that was arranged is dropped.
   func forgetCheck() { state.isChecked = false }
   /// Called after a check has failed.
-  func noteStale() { state.lack = .unknown }
+  func noteStale() {
+    state.lack = .unknown
+    node.staleCatalogs?.catalogLoaded()
+  }
   /// Called if the statement's locks confirm all descriptors that it uses.
   func noteCheckedByLocks() { state.isChecked = true }
 
   /// Arranges for the next request to compare the version, unless it is checked.
   @inline(__always) func expect(at location: CatalogLocation, readsLatest: @autoclosure () -> Bool) {
-    if !isChecked { storage.expect(location.versionKey, row: stored.version, versionRead(readsLatest)) }
+    if !isChecked { storage.expect(location.versionKey, row: expectedVersion(), versionRead(readsLatest)) }
     state.isChecked = true
     state.hasCheckedVersion = true
+  }
+
+  @inline(__always) private func expectedVersion() -> [UInt8]? {
+    if let injector = node.staleCatalogs { injector.expected(version: stored.version) } else { stored.version }
   }
 
   /// A local snapshot may be stale for the catalog's shard. The plan's catalog was committed before the snapshot was taken, so
@@ -220,7 +227,7 @@ package final class TransactionCatalog {
 
   /// Checks the version without a request.
   @inline(__always) func isKnownToBeLatest(at location: CatalogLocation) -> Bool {
-    storage.hasRow(location.versionKey, equalTo: stored.version, .latest)
+    storage.hasRow(location.versionKey, equalTo: expectedVersion(), .latest)
   }
 
   /// Reads rows outside any transaction. Throws `StaleCatalog`.
@@ -229,7 +236,7 @@ package final class TransactionCatalog {
       return try node.perform(.getLatest(keys)).states
     }
     let states = try node.perform(.getLatest([location.versionKey] + keys)).states
-    guard states[0].row == stored.version else { throw StaleCatalog() }
+    guard states[0].row == expectedVersion() else { throw StaleCatalog() }
     return Array(states.dropFirst())
   }
 

@@ -14,12 +14,15 @@ import FSTables
 /// 2. A lock that is remembered is held. All are therefore forgotten whenever the node may have released one.
 package final class TransactionLocks {
   /// The locks of statements that read and write rows.
-  let descriptors = DescriptorLocks()
+  let descriptors: DescriptorLocks
   /// The locks of schema changes and of `LOCK TABLE`.
   let catalogRows = CatalogLocks()
   private let storage: StorageTransaction
 
-  init(_ storage: StorageTransaction) { self.storage = storage }
+  init(_ storage: StorageTransaction, _ staleCatalogs: StaleCatalogInjector?) {
+    self.storage = storage
+    descriptors = DescriptorLocks(staleCatalogs)
+  }
 
   /// Whether a table outside the catalog's shard has been locked by its schema key.
   var includeDetachedTable: Bool { descriptors.usesSchemaKeys }

@@ -127,7 +127,7 @@ final class SQLSessions: SessionRunner {
       catalogBudget: shared.catalogBudget, nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory,
       audit: audit, monitor: shared.monitor,
       autoAnalyze: shared.autoAnalyze, subscriptions: subscriptions, extensionDirectory: shared.extensionDirectory,
-      codeCache: shared.codeCache)
+      codeCache: shared.codeCache, staleCatalogFaults: shared.staleCatalogFaults)
   }
 
   func makeHandlers(_ parts: SQLHandlerParts) -> any SQLHandlers {

@@ -5,6 +5,7 @@ import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSServer
+import Glibc
 import Logging
 
 /// What the sessions of all lanes share. Their worker threads use it too.
@@ -35,6 +36,13 @@ package final class SharedSessionState: SQLProvider {
   let sessionLanes: SessionLanes
   /// The setting `auto-analyze`.
   let autoAnalyze: Bool
+  /// Nil unless a test has set the environment variable.
+  let staleCatalogFaults: StaleCatalogFaults? = getenv(StaleCatalogFaults.variable).map { value in
+    guard let faults = StaleCatalogFaults(String(cString: value)) else {
+      preconditionFailure("\(StaleCatalogFaults.variable) is unrelated:SEED or related:SEED")
+    }
+    return faults
+  }
   /// The setting `subscription-files`.
   let subscriptionFiles: String?
   let secretKeyFile: String?

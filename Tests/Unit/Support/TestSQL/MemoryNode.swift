@@ -37,7 +37,8 @@ final class MemoryNode {
 
   init(
     memoryBytes: Int = 256 << 20, spillDirectory: String? = nil, isFinalized: Bool = true,
-    largeValues: LargeValueSettings = LargeValueSettings(), loads: LoadSettings = LoadSettings()
+    largeValues: LargeValueSettings = LargeValueSettings(), loads: LoadSettings = LoadSettings(),
+    staleCatalogFaults: StaleCatalogFaults? = nil
   ) {
     directory = TableDirectory(
       generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? VersionRange.release.newest : .second)
@@ -45,7 +46,7 @@ final class MemoryNode {
       version: "test", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
       plpgsql: PLpgSQL(), budget: StatementBudget(bytes: memoryBytes),
       resultCacheBytes: 1 << 20, nonce: 1,
-      spillDirectory: spillDirectory, largeValues: largeValues, loads: loads)
+      spillDirectory: spillDirectory, largeValues: largeValues, loads: loads, staleCatalogFaults: staleCatalogFaults)
   }
 
   func raiseClusterVersion(to version: ClusterVersion) {
