@@ -34,7 +34,7 @@ package struct Finding: Encodable, Equatable {
   package var severity: Severity
   /// The nodes concerned; empty for the whole cluster.
   package var nodes: [String]
-  /// Both are complete sentences.
+  /// Both are complete sentences on one line. A command with a name in it must be an `AdvisedCommand`.
   package var cause: String
   package var remedy: String
   package var table: String?
@@ -48,8 +48,8 @@ package struct Finding: Encodable, Equatable {
     self.kind = kind
     self.severity = severity
     self.nodes = nodes
-    self.cause = cause
-    self.remedy = remedy
+    self.cause = Phrase.printable(cause)
+    self.remedy = Phrase.printable(remedy)
     self.table = table
     self.key = key
   }

@@ -11,13 +11,13 @@ struct LostConsumer: Decodable {
   var isBackup: Bool { kind == "backup" }
 
   var finding: Finding {
-    let drop = "If it is no longer needed, run `fscluster bookmarks drop \(name)`."
+    let drop = Phrase.droppingBookmark(name)
     if let database {
       return Finding(
         kind: .lostConsumer, severity: .critical, nodes: [],
         cause: "Replication slot \(name) in database \(database) is lost. Its consumer gets no further changes.",
-        remedy: "Run `select pg_drop_replication_slot('\(name)')`. If the consumer is still needed, create the slot "
-          + "again and copy its tables again.")
+        remedy: "Run `\(AdvisedCommand(calling: "pg_drop_replication_slot", name))`. If the consumer is still needed, "
+          + "create the slot again and copy its tables again.")
     }
     guard isBackup else {
       return Finding(

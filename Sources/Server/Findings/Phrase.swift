@@ -15,6 +15,20 @@ package enum Phrase {
     return "the \(tableName(stored) == stored ? "key" : "stored key") `\(key)` of table \(name)"
   }
 
+  /// Returns a text in which a name cannot start a line, move the cursor or reverse the direction of writing.
+  package static func printable(_ text: String) -> String {
+    text.unicodeScalars.map { controlsDisplay($0) ? $0.escaped(asASCII: true) : String($0) }.joined()
+  }
+
+  static func controlsDisplay(_ scalar: Unicode.Scalar) -> Bool {
+    [.control, .lineSeparator, .paragraphSeparator].contains(scalar.properties.generalCategory)
+      || scalar.properties.isBidiControl
+  }
+
+  static func droppingBookmark(_ name: String) -> String {
+    "If it is no longer needed, run `\(AdvisedCommand("fscluster bookmarks drop", [name]))`."
+  }
+
   static func duration(milliseconds: UInt64) -> String {
     switch milliseconds {
     case ..<1000: "\(milliseconds) ms"

@@ -79,7 +79,7 @@ struct RetentionRules {
 
   private static func consumer(of backlog: Backlog) -> (subject: String, remedy: String) {
     let name = backlog.subscription
-    let drop = "If it is no longer needed, run `fscluster bookmarks drop \(name)`."
+    let drop = Phrase.droppingBookmark(name)
     if backlog.isStandby {
       return (
         "The standby", "Run `fscluster dc status` on the standby. If it is gone for good, run `fscluster dc unlink`."

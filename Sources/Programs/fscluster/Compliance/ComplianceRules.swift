@@ -1,4 +1,5 @@
 import FSAdmin
+import FSFindings
 
 /// A violation of a compliance rule.
 struct ComplianceFinding: Encodable, Equatable {
@@ -27,7 +28,7 @@ struct ComplianceRules {
         Violation("not-checked", gap.reason, fix: gap.advice ?? "Correct the error, or pass `--skip \(check)`.")
       }
       return (violations(of: check, facts) + gaps).map {
-        ComplianceFinding(check: check, rule: $0.rule, problem: $0.problem, fix: $0.fix)
+        ComplianceFinding(check: check, rule: $0.rule, problem: Phrase.printable($0.problem), fix: $0.fix)
       }
     }
   }
@@ -108,17 +109,17 @@ struct ComplianceRules {
       ("createrole", "can create and grant roles", "--no-createrole", \.createrole),
       ("writes-all-data", "can write to all tables", nil, { $0.name == "pg_write_all_data" }),
     ]
-    let name = Self.word(user.name)
-    let accept = "or accept it with `--administrator \(name)`."
+    let accept = "or accept it with `\(AdvisedCommand.option("--administrator", user.name))`."
     for (rule, ability, option, applies) in rules {
       if let option, applies(user) {
-        return Violation(
-          rule, "\(user.name) \(ability)", fix: "Run `fscluster users alter \(name) \(option)`, \(accept)")
+        let alter = AdvisedCommand("fscluster users alter", [user.name], options: [(option, nil)])
+        return Violation(rule, "\(user.name) \(ability)", fix: "Run `\(alter)`, \(accept)")
       }
       guard let role = user.roles.first(where: { Self.closure(of: $0, in: roles).contains(where: applies) }) else {
         continue
       }
-      let fix = "Run `fscluster revoke \(Self.word(role)) --from \(name)`, \(accept)"
+      let revoke = AdvisedCommand("fscluster revoke", [role], options: [("--from", user.name)])
+      let fix = "Run `\(revoke)`, \(accept)"
       return Violation(rule, "\(user.name) \(ability) as a member of \(role)", fix: fix)
     }
     return nil
@@ -140,9 +141,10 @@ struct ComplianceRules {
   private func violation(_ grant: ComplianceFacts.PublicGrant) -> Violation {
     let granted = AccessStatement.Granted.privileges(grant.privileges, on: grant.objects)
     let statement = AccessStatement.revoke(granted, from: [SQLName("public")], onlyOption: false, cascades: false)
+    let command = AdvisedCommand("fscluster sql", options: [("--database", grant.database), ("-c", statement)])
     return Violation(
       "public-grant", "all users have \(granted.clause) in \(grant.database)",
-      fix: "Run `fscluster sql --database \(Self.word(grant.database)) -c \(Self.word(statement))`.")
+      fix: "Run `\(command)`.")
   }
 
   private func violation(_ token: ComplianceFacts.Token, now: Int64) -> Violation? {
@@ -154,7 +156,7 @@ struct ComplianceRules {
   }
 
   private func violations(_ backups: ComplianceFacts.Backups, now: Int64) -> [Violation] {
-    let create = "Run `fscluster backup create \(Self.word(backups.location))`"
+    let create = "Run `\(AdvisedCommand("fscluster backup create", [backups.location]))`"
     let damage = backups.problems.map { Violation("damaged-backup", $0, fix: "\(create) to take a full backup.") }
     let schedule = "\(create) on a schedule."
     guard let newest = backups.newest else {
@@ -166,13 +168,5 @@ struct ComplianceRules {
 
   private static func duration(_ seconds: Int64) -> String {
     seconds < 2 * 86_400 ? Pretty.seconds(Double(seconds)) : Pretty.count(Int(seconds / 86_400), "day")
-  }
-
-  /// Quotes a word for the shell, because fixes are copied into one, and other users choose the names in them.
-  private static func word(_ text: String) -> String {
-    let isPlain = text.unicodeScalars.allSatisfy { scalar in
-      scalar.isASCII && scalar.properties.isAlphabetic || "0123456789_-./:".unicodeScalars.contains(scalar)
-    }
-    return isPlain ? text : "'" + text.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
   }
 }

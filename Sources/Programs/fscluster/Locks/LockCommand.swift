@@ -1,5 +1,6 @@
 import ArgumentParser
 import FSAdmin
+import FSFindings
 import FileStoreClient
 
 /// `fscluster lock NAME [-- COMMAND…]`: holds a lock while a command runs.
@@ -64,7 +65,7 @@ struct LockCommand: ParsableCommand {
         guard let deadline, deadline <= .now else { return }
         throw CommandError(
           outcome: .conditionFailed, message: "lock \(Pretty.printable(name)) is held by another client",
-          next: "`fscluster get \(table) NAME` shows its holder.")
+          next: "`\(AdvisedCommand("fscluster get", [table, "NAME"]))` shows its holder.")
       }
     }
   }

@@ -1,5 +1,6 @@
 import FSAPI
 import FSAdmin
+import FSFindings
 
 /// The state of a cluster, and its text form for `fscluster status`.
 ///
@@ -51,7 +52,7 @@ struct StatusReport {
     result.append(contentsOf: reported)
     // Health and nodes come from separate requests, so the cause may have disappeared in between.
     if result.isEmpty, cluster.health != "ok" { result = ["the cluster reported its health as \(cluster.health)"] }
-    return result + warnings.warnings.map { "\($0.cause) \($0.remedy)" }
+    return result + warnings.warnings.map { Phrase.printable("\($0.cause) \($0.remedy)") }
   }
 
   /// A line if the warnings are incomplete for another reason than a node that is down.

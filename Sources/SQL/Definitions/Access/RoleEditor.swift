@@ -39,7 +39,7 @@ struct RoleEditor {
     if let subscription = try feedSubscription(ownedBy: name) {
       throw SQLError(
         .objectNotInPrerequisiteState, "a dropped role named \"\(name)\" still owns bookmark \"\(subscription)\"",
-        hint: "Choose another name, or drop the bookmark with DELETE /v1/bookmarks/\(subscription).")
+        hint: "Choose another name, or drop the bookmark with DELETE /v1/bookmarks/\(URLText.encoded(subscription)).")
     }
     if let lease = try clientLease(ownedBy: name) {
       throw SQLError(
@@ -277,7 +277,7 @@ struct RoleEditor {
       throw SQLError(
         .dependentObjectsStillExist, "role \"\(name)\" cannot be dropped because some objects depend on it",
         detail: "It owns bookmark \"\(subscription)\" of a change feed.",
-        hint: "Drop the bookmark with DELETE /v1/bookmarks/\(subscription).")
+        hint: "Drop the bookmark with DELETE /v1/bookmarks/\(URLText.encoded(subscription)).")
     }
     if session.transaction.storage.isolation != .readCommitted,
       let table = CatalogTable(session.transaction.database, in: session.node.engine.directory)

@@ -6,6 +6,7 @@
 // processed again from the start.
 
 import FSAPI
+import FSFindings
 import FSNode
 import FSPrimitives
 import FSSQLCatalog
@@ -161,10 +162,11 @@ package final class AccessControl {
     }
     func require(_ roles: [PredefinedRole]) -> Problem? {
       guard !roles.contains(where: principal.has) else { return nil }
+      let grant = AdvisedCommand("fscluster grant", [roles[0].rawValue], options: [("--to", principal.name)])
       return Problem(
         .forbidden,
         "This request requires the role \(roles.map(\.rawValue).joined(separator: " or ")). An administrator can run "
-          + "`fscluster grant \(roles[0].rawValue) --to \(principal.name)`.")
+          + "`\(grant)`.")
     }
     switch rule {
     case .login, .identity, .tables: return nil
