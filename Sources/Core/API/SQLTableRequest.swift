@@ -7,12 +7,17 @@ package struct TableScope: Equatable, Sendable {
   /// Nil stands for the default database, or for the schema `public`.
   package var database: String?
   package var schema: String?
-  /// The user whose privileges have yet to be checked. Nil if the server has authorized the request.
+  /// The user whose privileges have yet to be checked. Nil if the server has authorized the request for the node. A session
+  /// serves no call without a user.
   package var user: String?
   /// The lease to which the rows of a write are attached. Like any scope, it makes a session serve the call.
   package var lease: ClientLeaseID?
 
-  package init(database: String? = nil, schema: String? = nil) { (self.database, self.schema) = (database, schema) }
+  package init(database: String? = nil, schema: String? = nil, user: String? = nil) {
+    self.database = database
+    self.schema = schema
+    self.user = user
+  }
 
   /// Not a schema of SQL. It has every table as it is stored, so SQL's tables and indexes appear as keys and values.
   package static let storage = TableScope(schema: KeyValueTable.storageSchema)
@@ -49,9 +54,14 @@ package struct SQLTableRequest: Sendable {
   /// The span of the call, if it is traced.
   package var trace: SpanContext?
 
-  package init(_ operation: Operation, in scope: TableScope = TableScope(), timeout: Nanoseconds) {
+  package init(_ operation: Operation, in scope: TableScope, timeout: Nanoseconds) {
     (self.operation, self.scope, self.timeout) = (operation, scope, timeout)
   }
+}
+
+extension Problem {
+  /// A call needs a session, and its user can no longer be determined.
+  package static let unknownCaller = Problem(.conflict, "The table has changed, and nothing was executed: retry.")
 }
 
 extension Operation {

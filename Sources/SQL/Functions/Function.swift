@@ -67,11 +67,14 @@ package final class Function: Sendable, Equatable {
   package let isNew: Bool
   /// The fields of the result, if a scalar function returns a record.
   private let recordFields: [Field]
+  /// For a result of `checking`: the function without the check.
+  private let unchecked: Function?
 
   package init(
     _ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body,
     kernel: ScalarKernel? = nil, definition: (any AnyObject & Sendable)? = nil, collator: Collator? = nil,
-    construct: JSONConstruct? = nil, countsOwnWork: Bool = false, isNew: Bool = false, recordFields: [Field] = []
+    construct: JSONConstruct? = nil, countsOwnWork: Bool = false, isNew: Bool = false, recordFields: [Field] = [],
+    unchecked: Function? = nil
   ) {
     self.name = name
     self.parameters = parameters
@@ -84,6 +87,7 @@ package final class Function: Sendable, Equatable {
     self.construct = construct
     self.isNew = isNew
     self.recordFields = recordFields
+    self.unchecked = unchecked
     comparison = Comparison(rawValue: name)
     needsSpecialArgument = SpecialScalarFunctions.isHidden(name, parameters)
     needsTypedArgument = parameters.first == .citext || Comparison(rawValue: name) != nil && parameters[0].isTextSearch
@@ -94,10 +98,32 @@ package final class Function: Sendable, Equatable {
 
   /// A signature of the function table exists once. The binder makes the others for each call.
   package static func == (a: Function, b: Function) -> Bool {
+    if let first = a.unchecked, let second = b.unchecked { return first == second }
     guard a !== b, a.definition != nil || a.collator != nil || a.traits.contains(.takesArray) else {
       return a === b || a.construct != nil && a.construct == b.construct
     }
     return a.name == b.name && a.traits == b.traits && a.collator?.identity == b.collator?.identity
+  }
+
+  /// Returns this function with a check before each call. An aggregate or a window function is returned unchanged.
+  package func checking(_ check: @escaping @Sendable (Call) throws -> Void) -> Function {
+    let checked: Body
+    switch body {
+    case .scalar(let scalar):
+      checked = .scalar { call in
+        try check(call)
+        return try scalar(call)
+      }
+    case .rows(let fields, let start):
+      checked = .rows(fields: fields) { call in
+        try check(call)
+        return try start(call)
+      }
+    case .aggregate, .window: return self
+    }
+    return Function(
+      name, parameters, result, traits, checked, definition: definition, collator: collator, construct: construct,
+      isNew: isNew, recordFields: recordFields, unchecked: self)
   }
 
   package var isOperator: Bool { name.utf8.first.map { !$0.isLetter && !$0.is("_") } ?? false }

@@ -79,7 +79,7 @@ package final class Backend {
     do {
       output.message("R") { $0.appendBigEndian(Int32(0)) }
       let session = try Session(
-        engine: engine, host: host, client: self, user: user, database: request.database,
+        engine: engine, host: host, client: self, authority: .client(user), database: request.database,
         parameters: request.parameters, processID: key.processID, credential: credential,
         nodeDefaults: request.nodeDefaults)
       self.session = session

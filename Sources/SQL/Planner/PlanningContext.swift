@@ -26,6 +26,8 @@ package protocol PlanningContext: FunctionContext {
   var currentRowKey: Function { get }
   var systemColumns: SystemColumnFunctions { get }
   var routineInvoker: any RoutineInvoker { get }
+  /// Whether the session's authority tests the authors of code. A plan is valid only for the value with which it was made.
+  var testsCode: Bool { get }
 
   /// Returns the OIDs of a table's policies that apply to a role, or nil if it is exempt. A nil role is the current one. Throws
   /// 42501 if the role is not exempt and `row_security` is off.

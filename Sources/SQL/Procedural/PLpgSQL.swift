@@ -37,7 +37,7 @@ package struct PLpgSQL: ProceduralLanguage {
       if type.isPolymorphicRange { return BuiltInRange.integers.range }
       return type == .anyArray || type == .anyCompatibleArray ? try SQLType.int4.arrayType() : .int4
     }
-    return try signature(of: BoundRoutine(example, declared: routine))
+    return try signature(of: BoundRoutine(example, declared: routine, chosenBy: []))
   }
 
   package func compile(_ routine: BoundRoutine, _ statements: NestedStatements) throws -> any CompiledRoutine {

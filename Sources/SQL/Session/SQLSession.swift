@@ -33,6 +33,7 @@
 //   statement a context. `StatementDispatcher` starts a statement, plans it again if the catalog has changed, and retries it
 //   after a conflict if it is the whole transaction. `TransactionBlocks` runs BEGIN, COMMIT and the savepoints.
 // - Repetition/: the effects after which a statement cannot be repeated, and the switch that tests this.
+// - Authority/: for whom a session works, and whose code may run as which role.
 // - Idempotency/: runs a statement with an idempotency key.
 // - Copy/: the formats of COPY.
 // - Replication/: the commands of a replication connection.

@@ -36,7 +36,8 @@ final class SQLConnection {
       var opened: Session?
       try host.run {
         opened = try Session(
-          engine: engine, host: host, client: client, user: Role.administratorName, database: nil, parameters: [],
+          engine: engine, host: host, client: client, authority: .client(Role.administratorName), database: nil,
+          parameters: [],
           processID: 1)
       }
       guard let opened else { preconditionFailure("the session exists") }
@@ -82,7 +83,10 @@ final class SQLConnection {
   /// Serves a call of the row API.
   func call(_ operation: Operation) -> Reply {
     var reply = Reply(outcome: .failed)
-    run("a call is served") { reply = tables.serve(SQLTableRequest(operation, timeout: .seconds(10))) }
+    run("a call is served") {
+      reply = tables.serve(
+        SQLTableRequest(operation, in: TableScope(user: Role.administratorName), timeout: .seconds(10)))
+    }
     return reply
   }
 
@@ -90,13 +94,17 @@ final class SQLConnection {
 
   /// Offers a read to the direct path, which may wait for the list of tables on first use.
   func prepareDirectCalls(with read: Operation) {
-    run("a call is offered") { _ = direct.serve(read, in: TableScope(), responseBytesMax: .max) }
+    run("a call is offered") {
+      _ = direct.serve(read, in: TableScope(user: Role.administratorName), responseBytesMax: .max)
+    }
   }
 
   /// Offers a call to the direct path, at the start of a turn that the caller must complete.
   func offer(_ operation: Operation) -> DirectTableService.Outcome {
     var outcome = DirectTableService.Outcome.declined
-    host.runSlice { outcome = direct.serve(operation, in: TableScope(), responseBytesMax: .max) }
+    host.runSlice {
+      outcome = direct.serve(operation, in: TableScope(user: Role.administratorName), responseBytesMax: .max)
+    }
     return outcome
   }
 

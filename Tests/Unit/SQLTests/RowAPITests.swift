@@ -1,5 +1,6 @@
 import FSAPI
 import FSSQL
+import FSSQLCatalog
 import Testing
 
 @testable import TestSQL
@@ -24,7 +25,8 @@ import Testing
     let host = MemoryHost(node)
     let reply = withExtendedLifetime(host) {
       onSessionThread {
-        TableService(engine: node.engine, host: host).serve(SQLTableRequest(operation, timeout: .seconds(10)))
+        TableService(engine: node.engine, host: host).serve(
+          SQLTableRequest(operation, in: TableScope(user: Role.administratorName), timeout: .seconds(10)))
       }
     }
     return reply.problem?.code.name ?? String(decoding: reply.body, as: UTF8.self)

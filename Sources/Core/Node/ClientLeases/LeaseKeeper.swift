@@ -272,6 +272,7 @@ final class LeaseKeeper {
       var json = JSONObjectWriter()
       json.add("id", id.description)
       json.add("owner", ledger?[id]?.record.owner ?? "")
+      if let table = pending[id]?.lastFailure?.table { json.add("table", table) }
       return json.finish()
     }
   }

@@ -42,6 +42,8 @@ package struct TriggerDescriptor: Codable, Sendable {
   /// For a trigger of a partition: the parent's trigger of which it is a copy.
   package var inheritedFrom: OID?
   package var comment: String?
+  /// The role that has created or last replaced the trigger. Nil if that happened before cluster version 4.
+  package var author: String?
 
   package init(oid: OID, name: String, timing: TriggerTiming, events: [TriggerEvent], isForEachRow: Bool, function: OID)
   {

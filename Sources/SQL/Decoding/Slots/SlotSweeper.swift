@@ -15,7 +15,7 @@ final class SlotSweeper {
   private static let timeout = Nanoseconds.seconds(10)
 
   init(engine: SQLEngine, host: any SessionHost) {
-    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .system)
   }
 
   /// After an error, the sweep should be repeated.

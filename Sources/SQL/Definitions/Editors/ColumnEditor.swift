@@ -180,7 +180,7 @@ struct ColumnEditor {
     let binder = Binder(editor.statement, names: editor.names)
     let ids = binder.scope(for: old).columns
     let positions = old.columns.count..<table.columns.count
-    let values = try table.columns[positions].map(binder.defaultValue)
+    let values = try table.columns[positions].map { try binder.defaultValue(of: $0, in: table) }
     // A default that violates a domain is an error only if there is a row.
     guard table.fitsStorage, !values.contains(where: { $0.isVolatile || hasConstraints($0.type) }) else {
       return try TableEditor(editor).rewrite(old, as: &table, values: (ids, ids.map(binder.reference) + values))
@@ -444,7 +444,8 @@ struct ColumnEditor {
   private func rebindExpressions(of table: inout TableDescriptor, changed: [ColumnDescriptor]) throws {
     let binder = Binder(editor.statement, names: editor.names)
     for column in changed {
-      do { _ = try binder.defaultValue(of: column) } catch let error as SQLError where error.state == .datatypeMismatch
+      do { _ = try binder.defaultValue(of: column, in: table) } catch let error as SQLError
+        where error.state == .datatypeMismatch
       {
         throw SQLError(
           .datatypeMismatch,

@@ -235,13 +235,6 @@ struct IndexEditor {
       let indexes: [IndexDescriptor] = object.kind == .index ? attached : partition.indexes
       found.append((partition.oid, indexes.filter { $0.isValid && $0.storage != nil }))
     }
-    // MAINTAIN does not suffice if the owner's functions may run, because they would have the caller's search path.
-    let catalog = editor.names.catalog
-    let all: [IndexDescriptor] = found.compactMap { catalog.table($0.table) }.flatMap { $0.indexes }
-    if all.contains(where: { $0.expressions.contains { !$0.objects.isEmpty } }), let table = catalog.table(named.table)
-    {
-      try editor.require(.ownership, to: .table(table))
-    }
     return found
   }
 

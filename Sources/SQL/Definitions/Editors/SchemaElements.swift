@@ -22,7 +22,7 @@ struct SchemaElements {
     }
     let path: [String] = [schema] + settings.current.searchPath.filter { !$0.isEmpty }
     try session.set("search_path", to: path.map(Quoting.identifier).joined(separator: ", "), isLocal: true)
-    try session.access.acting(as: owner) {
+    try session.authority.acting(as: owner) {
       for element in elements.sorted(by: { $0.kind < $1.kind }) { try create(element) }
     }
   }

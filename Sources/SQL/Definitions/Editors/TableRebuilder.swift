@@ -87,7 +87,7 @@ struct TableRebuilder {
   func fill(_ index: IndexDescriptor, of table: TableDescriptor) throws {
     try translatingErrors(from: table, to: table) {
       try copier(from: table).fillIndex(rules(for: index, of: table)) { body in
-        try session.access.acting(asOwnerOf: table, body)
+        try session.authority.building([index], of: table, body)
       }
       try checkConflicts(in: index, of: table)
     }
@@ -99,7 +99,7 @@ struct TableRebuilder {
   ) {
     try translatingErrors(from: table, to: table) {
       try copier(from: table).fillIndex(rules(for: index, of: table), in: range, rowsMax: rowsMax) { body in
-        try session.access.acting(asOwnerOf: table, body)
+        try session.authority.building([index], of: table, body)
       }
     }
   }
@@ -107,7 +107,7 @@ struct TableRebuilder {
   private func checkConflicts(in index: IndexDescriptor, of table: TableDescriptor) throws {
     guard index.conflicts != nil else { return }
     let finder = try ConflictFinder(rules(for: index, of: table), session.statement)
-    try session.access.acting(asOwnerOf: table) { try finder.checkExistingRows() }
+    try session.authority.building([index], of: table) { try finder.checkExistingRows() }
   }
 
   /// Writes the entries that some locked rows do not have yet, for a concurrent build.
@@ -129,7 +129,9 @@ struct TableRebuilder {
         for (pointer, value) in zip(pointers, loaded) { values[table.position(ofColumn: pointer.column)] = value }
       }
       do {
-        let entries = try session.access.acting(asOwnerOf: table) { try writer.entries(of: values, rowKey: row.key) }
+        let entries = try session.authority.building([index], of: table) {
+          try writer.entries(of: values, rowKey: row.key)
+        }
         return entries.map { (entry: $0, rowKey: row.key) }
       } catch let error as SQLError { throw try naming(values, of: table, in: error) }
     }
@@ -163,7 +165,7 @@ struct TableRebuilder {
     checked.checks.removeAll { !$0.isValidated || !$0.expression.columns.contains(where: changed.contains) }
     try translatingErrors(from: old, to: new) {
       try copier(from: old).copy(to: rules(for: checked), computed: computed) { body in
-        try session.access.acting(asOwnerOf: new, body)
+        try session.authority.building(new.indexes, of: new, body)
       }
       for index in new.indexes { try checkConflicts(in: index, of: new) }
     }

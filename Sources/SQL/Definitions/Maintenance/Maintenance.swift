@@ -17,7 +17,7 @@ package final class Maintenance {
   package init(engine: SQLEngine, host: any SessionHost) {
     sweeper = StorageSweeper(engine: engine, host: host)
     sweepSlots = engine.decoding.makeSweeper(engine: engine, host: host)
-    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .system)
     session.nested.host = .withoutClient
   }
 

@@ -62,7 +62,7 @@ package final class StorageSweeper {
   private static let deletionsPerTransaction = 1_000
 
   package init(engine: SQLEngine, host: any SessionHost) {
-    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .system)
     fences = FenceSweeper(SchemaEditor(session))
   }
 

@@ -10,7 +10,7 @@ package final class RestoreService {
   private let session: SessionState
 
   package init(engine: SQLEngine, host: any SessionHost, user: String, timeout: Nanoseconds) {
-    session = SessionState(engine: engine, host: host, user: user, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .client(user))
     session.node.startStatementTimer(timeout: timeout)
     session.nested.host = .withoutClient
   }

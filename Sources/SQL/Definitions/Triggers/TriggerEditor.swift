@@ -156,6 +156,7 @@ struct TriggerEditor {
     var trigger = TriggerDescriptor(
       oid: try editor.allocateOID(in: table.oid), name: syntax.name, timing: syntax.timing, events: syntax.events,
       isForEachRow: syntax.isForEachRow, function: 0)
+    if try editor.node.isFinalized(at: .fourth) { trigger.author = editor.identity.user }
     try Self.addTransitionTables(of: syntax, to: &trigger)
     let binder = Binder(editor.statement, names: editor.names)
     if let condition = syntax.condition {

@@ -25,7 +25,7 @@ package final class AdoptionTask {
   private static let transactionTime = Nanoseconds.seconds(15)
 
   package init(engine: SQLEngine, host: any SessionHost) {
-    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .system)
     session.nested.host = .withoutClient
   }
 

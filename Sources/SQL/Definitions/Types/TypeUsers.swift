@@ -175,7 +175,7 @@ struct TypeUsers {
     }
     guard let table = catalog.table(oid) ?? catalog.typeDescriptor(oid)?.asTable else { return }
     for column in table.columns {
-      if column.defaultValue != nil { _ = try binder.defaultValue(of: column) }
+      if column.defaultValue != nil { _ = try binder.defaultValue(of: column, in: table) }
       guard table.oid != oid || column.type.isStorable else { throw SQLError.unsupported("storing such a field") }
     }
     let columns = try binder.rules(for: table).columns

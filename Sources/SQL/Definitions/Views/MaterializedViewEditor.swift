@@ -66,13 +66,7 @@ struct MaterializedViewEditor {
   /// Fills the empty table, and returns the number of rows.
   private func populate(_ oid: OID) throws -> Int {
     let table = try editor.lockTable(oid)
-    // The owner has chosen the code that runs, which must not leave settings behind for the caller.
-    let settings = editor.settings.values
-    defer {
-      editor.settings.values = settings
-      editor.settings.version += 1
-    }
-    // A role that only has MAINTAIN must not choose what the names in the owner's functions mean.
+    // A role that only has MAINTAIN must not supply a table or a type that the owner's functions name.
     let object = editor.access.securable(.table(table))
     if try !editor.access.allows({ $0.owns(object) }) {
       let catalog = editor.transaction.catalog
@@ -82,9 +76,8 @@ struct MaterializedViewEditor {
           "only the owner can refresh materialized view \"\(table.name)\" in a session that has temporary objects",
           hint: "Run DISCARD TEMP first.")
       }
-      try editor.session.set("search_path", to: "pg_catalog, pg_temp", isLocal: true)
     }
-    let count = try editor.access.acting(asOwnerOf: table) { () -> Int in
+    let count = try editor.session.authority.refreshing(table) { () -> Int in
       let bound = try Binder(editor.statement, names: editor.names).bindRefresh(of: table)
       let plan = try Optimizer.optimize(bound, editor.statement)
       try editor.access.authorize(plan.requirements)

@@ -34,8 +34,8 @@ package final class AccessService {
   private static let ownLifetimeSecondsMax: UInt64 = 30 * 86_400
 
   /// All calls of the service together have `timeout`.
-  package init(engine: SQLEngine, host: any SessionHost, user: String = Role.administratorName, timeout: Nanoseconds) {
-    session = SessionState(engine: engine, host: host, user: user, processID: 0)
+  package init(engine: SQLEngine, host: any SessionHost, authority: Authority, timeout: Nanoseconds) {
+    session = SessionState(engine: engine, host: host, authority: authority)
     session.node.startStatementTimer(timeout: timeout)
   }
 

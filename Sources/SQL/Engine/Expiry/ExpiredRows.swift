@@ -31,7 +31,6 @@ struct ExpiredRows {
     let rows = try RowTableWriter(table, statement)
     let binder = Binder(statement, names: statement.cachedNames)
     let triggerRules = try binder.triggers(of: table, for: [.delete])
-    if let triggerRules { try access.checkMayEvaluateConditions(of: triggerRules) }
     self.table = table
     self.time = time
     self.statement = statement

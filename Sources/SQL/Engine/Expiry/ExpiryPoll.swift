@@ -93,7 +93,7 @@ package struct ExpiryPoll {
       policy = current
       return current
     }
-    return (ExpiryRights(of: table, in: catalog).actingTable(under: readPolicy()) ?? table).owner
+    return (TableOwners(of: table, in: catalog).actingTable(under: readPolicy()) ?? table).owner
   }
 
   private func isDue(

@@ -33,7 +33,7 @@ package struct ExpiryProgress: Sendable {
     package var isLasting: Bool { lastAt - firstAt >= ExpiryProgress.retryTime }
   }
 
-  /// The table's name as users know it, and the role that deletes its rows (`ExpiryRights`).
+  /// The table's name as users know it, and the role that deletes its rows (`TableOwners`).
   package var name: String
   package var role: String
   /// The stored table of the index.

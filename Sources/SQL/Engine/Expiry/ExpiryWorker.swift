@@ -9,7 +9,7 @@ import FSSQLSyntax
 import FSSQLTypes
 import FSTables
 
-/// Deletes the expired rows of one table for a short time, as the owner that `ExpiryRights` chooses (Docs/Decisions/0220).
+/// Deletes the expired rows of one table for a short time, as the owner that `TableOwners` chooses (Docs/Decisions/0220).
 ///
 /// Each batch is one transaction, and to triggers one DELETE:
 ///
@@ -48,15 +48,10 @@ package final class ExpiryWorker {
   private static let batchTimeout = Nanoseconds.seconds(5)
   /// The deletion of one row cannot be divided, and may cascade to many others.
   private static let rowTimeout = Nanoseconds.seconds(60)
-  /// These override the defaults of the owner and of the database.
-  private static let settings: [(String, String)] = [
-    ("role", "none"), ("lock_timeout", "200ms"), ("transaction_timeout", "0"), ("default_transaction_read_only", "off"),
-  ]
 
   package init(_ target: ExpiryTarget, from progress: ExpiryProgress, engine: SQLEngine, host: any SessionHost) {
-    session = SessionState(engine: engine, host: host, user: progress.role, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .system)
     session.nested.host = .withoutClient
-    session.access.isUnattended = true
     session.identity.database = target.database
     self.target = target
     result = Result(progress: progress)
@@ -65,9 +60,9 @@ package final class ExpiryWorker {
   package func run() -> Result {
     let deadline = now + Self.turnTime
     do {
-      try applySettings()
-      session.access.checksSearchPath = true
-      repeat { result.hasMore = try session.memory.payingForTransients(step) } while result.hasMore && now < deadline
+      try session.authority.borrow(result.progress.role) {
+        repeat { result.hasMore = try session.memory.payingForTransients(step) } while result.hasMore && now < deadline
+      }
     } catch {
       result.hasMore = false
       guard !(error is TargetChanged), case let cause = SQLError(error), cause.state != .lockNotAvailable else {
@@ -77,20 +72,6 @@ package final class ExpiryWorker {
       result.progress.pause(after: cause, at: now)
     }
     return result
-  }
-
-  /// The database's owner must not choose what the names in another role's triggers mean. It could do so with the database's search
-  /// path, and also with the standard one, because it can create the schema `$user`.
-  private func applySettings() throws {
-    let policy = try session.access.policy()
-    let databaseOwner = Principal(policy.owner(of: Securable(target.database)), in: policy)
-    let initial = InitialSettings(session.access, session.settings, session.notices, session.node)
-    if databaseOwner.canSetRole(session.identity.loginUser) {
-      try initial.apply(node: [], client: Self.settings)
-    } else {
-      try initial.apply(
-        node: [("search_path", "pg_catalog, pg_temp")], client: Self.settings, ignoredInDatabase: ["search_path"])
-    }
   }
 
   /// Runs one transaction, and returns whether more rows may be due. Throws an error that concerns the whole table.
@@ -143,7 +124,7 @@ package final class ExpiryWorker {
       let index = table.expiryIndex(on: target.column), index.storage == result.progress.indexStorage
     else { throw TargetChanged() }
     let access = session.access
-    let rights = ExpiryRights(of: table, in: transaction.stored)
+    let rights = TableOwners(of: table, in: transaction.stored)
     guard let acting = try rights.actingTable(under: access.currentPolicy()) else {
       throw SQLError(.insufficientPrivilege, "partition \"\(table.name)\" and its parent have unrelated owners")
     }

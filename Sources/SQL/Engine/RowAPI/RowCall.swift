@@ -48,14 +48,13 @@ final class RowCall {
     return found
   }
 
-  /// Returns this call in another database, and makes the session act as `user` there.
-  func moved(to database: DatabaseDescriptor, as user: String) throws -> RowCall {
+  /// Returns this call in another database, and moves the session there.
+  func moved(to database: DatabaseDescriptor) throws -> RowCall {
     var moved = request
     moved.scope.database = database.name
     let call = try RowCall(moved, session, tables)
     guard call.database.oid == database.oid else { throw StaleCatalog() }
     session.identity.database = call.database
-    session.identity.loginUser = user
     return call
   }
 

@@ -75,6 +75,6 @@ final class RowTableWriter {
 
   private func compileDefault(at position: Int) throws -> ScalarExpression {
     let binder = Binder(statement, names: statement.cachedNames)
-    return try Evaluator(context).compile(binder.defaultValue(of: columns[position]))
+    return try Evaluator(context).compile(binder.defaultValue(of: columns[position], in: writer.primary.table))
   }
 }

@@ -24,7 +24,7 @@ package final class TableService {
   private static let adoptionPause = Nanoseconds.milliseconds(20)
 
   package init(engine: SQLEngine, host: any SessionHost) {
-    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .system)
     session.nested.host = .withoutClient
   }
 
@@ -36,8 +36,16 @@ package final class TableService {
     return result
   }
 
+  /// Returns nil if the call names no user, and is not the node's own.
+  private static func authority(of request: SQLTableRequest) -> Authority? {
+    if let user = request.scope.user { return .client(user) }
+    guard case .clientLease(let call) = request.operation, case .delete = call.action else { return nil }
+    return .system
+  }
+
   private func reply(to request: SQLTableRequest, leaderLane: inout LaneID?) -> Reply {
-    session.identity.loginUser = request.scope.user ?? Role.administratorName
+    guard let authority = Self.authority(of: request) else { return Reply(.unknownCaller) }
+    session.identity.begin(authority)
     resetSettings()
     session.sequences.forgetLatest()
     session.seededRandom = nil

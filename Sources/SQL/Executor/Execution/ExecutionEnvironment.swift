@@ -91,6 +91,8 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   // MARK: Errors
 
   var definitionPrinter: DefinitionPrinter { get }
+  /// Runs `body`, which computes the entries that a deleted or replaced row has in an index that calls a user's code.
+  func removingEntries(from index: IndexDescriptor, of table: TableDescriptor, _ body: () throws -> Void) throws
   /// Whether an error may show the current role values of this table.
   func mayShowValues(of table: TableDescriptor) throws -> Bool
 

@@ -25,6 +25,7 @@ package final class IndexWriter {
   let isValid: Bool
   /// Whether new rows have to be noted for a `ConflictFinder`.
   let checksConflicts: Bool
+  private let callsUserCode: Bool
   /// One for each column of an inverted index.
   private let terms: [InvertedTerms]?
   /// Set for an approximate index.
@@ -47,6 +48,7 @@ package final class IndexWriter {
   init(unopened rule: IndexRule, of rules: TableRules, _ context: ExecutionContext) throws {
     descriptor = rule.index
     isValid = rule.index.isValid
+    callsUserCode = rule.isComputed && rule.callsUserCode
     checksConflicts = rule.index.conflicts != nil && rule.index.constraint != nil
     terms =
       try rule.index.method.isInverted
@@ -132,6 +134,14 @@ package final class IndexWriter {
   func appendEntries(of row: [Datum], rowKey: [UInt8], to entries: inout [Entry]) throws {
     guard let normalizer else { return try appendEntries(ofStored: row, rowKey: rowKey, to: &entries) }
     try appendEntries(ofStored: normalizer.apply(to: row), rowKey: rowKey, to: &entries)
+  }
+
+  /// Like `appendEntries`, for a row that is deleted or replaced.
+  func appendEntries(ofRemoved row: [Datum], rowKey: [UInt8], to entries: inout [Entry]) throws {
+    guard callsUserCode else { return try appendEntries(of: row, rowKey: rowKey, to: &entries) }
+    try context.environment.removingEntries(from: descriptor, of: layout.table) {
+      try appendEntries(of: row, rowKey: rowKey, to: &entries)
+    }
   }
 
   /// The entries of an approximate index are in the order of their rows.

@@ -54,7 +54,8 @@ extension Binder {
     }
     let variant = usesCollations && isCollated ? try CollationBinder(self).adapt(function, to: &converted) : function
     let isOfUserRange = function.needsRange && result.definition != nil
-    var call = Expression(.call(variant), converted, type: isOfUserRange ? names.catalog.resolved(result) : result)
+    var call = Expression(
+      .call(guarded(variant)), converted, type: isOfUserRange ? names.catalog.resolved(result) : result)
     if result == .record {
       call.fields = function.fields.map {
         $0.type == .anyElement ? Field($0.name, parameters[0].element ?? $0.type) : $0

@@ -156,10 +156,10 @@ extension Binder {
     }
     let marks: [ColumnID] = marksDefaults ? ids.map { _ in newColumn("default", type: .bool, depth: 0) } : []
     let values = try table.columns.enumerated().map { (position, column) -> Expression in
-      guard let index = positions.firstIndex(of: position) else { return try defaultValue(of: column) }
+      guard let index = positions.firstIndex(of: position) else { return try defaultValue(of: column, in: table) }
       let given = try checkingDomains(of: reference(ids[index]), as: column.type)
       guard marksDefaults else { return given }
-      let branches = [reference(marks[index]), try defaultValue(of: column), given]
+      let branches = [reference(marks[index]), try defaultValue(of: column, in: table), given]
       return Expression(.conditional, branches, type: column.type, modifier: column.modifier)
     }
     var change = Modification(rules: try rules(for: table), values: values)
@@ -256,7 +256,7 @@ extension Binder {
       plan,
       try table.columns.enumerated().map { position, column in
         try positions.firstIndex(of: position).flatMap { values.element(wrapping: $0) ?? nil }
-          ?? defaultValue(of: column)
+          ?? defaultValue(of: column, in: table)
       }
     )
   }
@@ -274,7 +274,7 @@ extension Binder {
     var values = try table.columns.enumerated().map { position, column in
       let index = positions.firstIndex(of: position)
       return try index.flatMap { index in rows.allSatisfy { $0[index] != nil } ? rows[0][index] : nil }
-        ?? defaultValue(of: column)
+        ?? defaultValue(of: column, in: table)
     }
     let keepsOrder = volatileCalls.dependOnOrder
     guard !keepsOrder || rows.count > 1 else { return (.unit, values) }
@@ -384,7 +384,7 @@ extension Binder {
           throw SQLError(.generatedAlways, "column \"\(name.name)\" can only be updated to DEFAULT")
         }
         guard isElement else {
-          values[position] = try value.map { try assign($0, to: column) } ?? defaultValue(of: column)
+          values[position] = try value.map { try assign($0, to: column) } ?? defaultValue(of: column, in: scan.table)
           continue
         }
         scope.level.clause = .update

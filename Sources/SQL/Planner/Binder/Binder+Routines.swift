@@ -78,8 +78,8 @@ extension Binder {
   }
 
   func call(_ routine: BoundRoutine, _ inputs: [Expression]) throws -> Expression {
-    let aggregate = try routine.descriptor.aggregate.map { try UserAggregate($0, of: routine.descriptor, self) }
-    let builtIn = context.functions.implementation(of: routine.declared)
+    let aggregate = try routine.descriptor.aggregate.map { try UserAggregate($0, of: routine, self) }
+    let builtIn = context.functions.implementation(of: routine.declared).map(guarded)
     let function = routine.function(aggregate: aggregate, builtIn: builtIn, invoker: context.routineInvoker)
     var call = Expression(.call(function), inputs, type: routine.descriptor.result)
     call.fields = routine.fields

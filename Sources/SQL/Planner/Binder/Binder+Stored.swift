@@ -33,6 +33,17 @@ package struct IndexRule {
 
   package var isComputed: Bool { index.predicate != nil || index.columns.contains { $0.id == 0 } }
 
+  /// Whether the expressions can call a user's function, also through the constraints of a domain.
+  package var callsUserCode: Bool {
+    (keys + predicate).contains { expression in
+      expression.contains { node in
+        guard let function = node.appliedFunction else { return node.operation == .domainCheck }
+        let routine = function.definition.flatMap { $0 as? BoundRoutine }
+        return function.traits.contains(.checksDomains) || routine != nil && routine?.declared.language != .c
+      }
+    }
+  }
+
   /// The distinct collators by which the expressions compare text or map its case, with this node's versions.
   package var expressionCollators: [CollatorIdentity] {
     var found: [CollatorIdentity] = []
@@ -46,7 +57,7 @@ package struct IndexRule {
 }
 
 extension Binder {
-  /// Binds an expression of the catalog. `ids` has one column for each of the table's.
+  /// Binds an expression of the catalog. `ids` has one column for each of the table's. Without a table, the caller names the author.
   func bind(_ stored: StoredExpression, in table: TableDescriptor? = nil, columns ids: [ColumnID] = []) throws
     -> Expression
   {
@@ -56,7 +67,7 @@ extension Binder {
     scope.add(
       Scope.Range(
         alias: "", columns: zip(table?.columns ?? [], ids).map { Output(name: String($0.id), value: reference($1)) }))
-    return try bind(stored: stored, in: scope)
+    return try writtenBy(table.map(authors) ?? []) { try bind(stored: stored, in: scope) }
   }
 
   func bind(stored: StoredExpression, in scope: Scope) throws -> Expression {
@@ -173,13 +184,18 @@ extension Binder {
     try require(bind(stored, in: table, columns: ids), toBe: .bool, in: "CHECK")
   }
 
-  package func defaultValue(of column: ColumnDescriptor) throws -> Expression {
+  package func defaultValue(of column: ColumnDescriptor, in table: TableDescriptor) throws -> Expression {
     if column.generation != nil { return Expression(.null, type: column.type, modifier: column.modifier) }
-    var value =
-      try (column.defaultValue ?? domainDefault(of: column.type)).map { try bind($0) }
-      ?? Expression(.null, type: .unknown)
-    if column.identity != nil { value = Expression(.call(context.nextIdentity), value.arguments, type: .int8) }
-    return try assign(stored: value, to: column)
+    guard let stored = column.defaultValue ?? domainDefault(of: column.type) else {
+      return try assign(stored: Expression(.null, type: .unknown), to: column)
+    }
+    var owners = authors(of: table) + viewOwners
+    if column.defaultValue == nil, let domain = column.type.definition { owners.append(.role(domain.owner)) }
+    return try writtenBy(owners) {
+      var value = try bind(stored)
+      if column.identity != nil { value = Expression(.call(context.nextIdentity), value.arguments, type: .int8) }
+      return try assign(stored: value, to: column)
+    }
   }
 
   /// Converts the value of a default or a generated column. The cast belongs to the column's definition, not to the statement.
@@ -287,9 +303,11 @@ extension Binder {
     view = expanded
     defer { view = outer }
     context.charge(work: Parser.work(bytes: expanded.text.utf8.count))
-    do { return try bind(Parser.query(text: expanded.text), in: Scope(level: Scope.Level(depth: depth))) } catch var
-      error as SQLError
-    {
+    do {
+      return try writtenBy([.role(expanded.owner)]) {
+        try bind(Parser.query(text: expanded.text), in: Scope(level: Scope.Level(depth: depth)))
+      }
+    } catch var error as SQLError {
       error.location = nil
       throw error
     }

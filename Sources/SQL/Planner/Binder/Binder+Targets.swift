@@ -109,7 +109,10 @@ extension Binder {
     isRead: Bool = false
   ) throws -> ModificationTarget {
     if case .view(let view) = relation, !view.hasInsteadOfTrigger(for: event) {
-      return try target(through: view, for: event, alias: alias, in: scope, isChecked: isChecked, isRead: isRead)
+      viewOwners.append(.role(view.owner))
+      return try writtenBy([.role(view.owner)]) {
+        try target(through: view, for: event, alias: alias, in: scope, isChecked: isChecked, isRead: isRead)
+      }
     }
     guard let table = relation.asTable, table.materialized == nil else {
       throw SQLError.notUpdatable(view?.name ?? relation.identity.name, event)
@@ -181,9 +184,12 @@ extension Binder {
   func need(_ privileges: Privileges, on target: ModificationTarget) {
     let enclosing = view
     defer { view = enclosing }
+    var owners: [CodeAuthor] = []
     for (relation, used) in zip(target.relations, target.usedColumns).reversed() {
-      need(privileges, on: relation, columns: used)
-      if case .view(let above) = relation { view = above }
+      writtenBy(owners) { need(privileges, on: relation, columns: used) }
+      guard case .view(let above) = relation else { continue }
+      view = above
+      owners.append(.role(above.owner))
     }
   }
 

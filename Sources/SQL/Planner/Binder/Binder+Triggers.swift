@@ -21,9 +21,11 @@ extension Binder {
         if event == .update, let updated, !trigger.watches(anyOf: updated) { continue }
         let site = TriggerCall.Site(
           trigger, event: event, relation: table.oid, relationName: table.name, schemaName: schema,
-          columns: table.columns)
+          columns: table.columns, authors: authors(of: table) + [trigger.author.map(CodeAuthor.role) ?? .unrecorded])
         if event == .update { site.updatedColumns = updated }
-        let condition: Expression? = try trigger.condition.map { try bind(stored: $0, in: rows.scope) }
+        let condition: Expression? = try trigger.condition.map { stored in
+          try writtenBy(site.authors) { guarded(condition: try bind(stored: stored, in: rows.scope)) }
+        }
         list.append(TriggerRules.Rule(site: site, condition: condition))
       }
     }

@@ -80,6 +80,12 @@ package final class Binder {
   var isInternal = false
   /// The view whose query is being bound. Its names refer to what they did when it was created.
   var view: ViewDescriptor?
+  /// The authors of the stored definitions that are being bound, from the outside in. See `writtenBy`.
+  var authors: [CodeAuthor] = []
+  /// The owners of the views through which the statement writes. Their defaults take the place of the table's.
+  var viewOwners: [CodeAuthor] = []
+  /// The authors of the definitions that read with the rights of the current role.
+  var readAuthors: [CodeAuthor] = []
   /// What the names of tables and types in the statement's own text refer to.
   package var references: [ViewDescriptor.Reference] = []
   /// The primary key constraints on which its GROUP BY clauses rely. Iterated only if followed by a sort.
@@ -154,6 +160,7 @@ package final class Binder {
     if usesCollations { plan = try CollationRewriter.rewrite(plan, self) }
     if routineCalls.areAny { plan = try ScalarFunctionInliner.rewrite(plan, self) }
     try checkParameters()
+    try checkReadsAsCurrentRole()
     try chargeMemory()
     let rereads = lockedTables.contains { isReadAgain($0.table) }
     var readsWhileWriting = query.outputs.contains(where: \.value.hasSubquery)
@@ -228,6 +235,7 @@ package final class Binder {
 
   /// Notes privileges that the statement needs. If `columns` is set, the privileges on those suffice.
   func need(_ privileges: Privileges, on relation: Relation, columns: UsedColumns? = nil) {
+    if case .system = relation { noteReadAsCurrentRole() } else if checkedRole == nil { noteReadAsCurrentRole() }
     // The current role's right to a restricted system table is checked when that is read.
     if case .system(let table) = relation, !table.isRestricted || !isInView { return }
     if view == nil { requirements += resolver.usage(ofSchemaOf: relation, in: context.database) }
@@ -254,8 +262,10 @@ package final class Binder {
   }
 
   /// Returns whether one more definition may be inlined, and counts it. Inlining stops long before the statement is too complex.
+  ///
+  /// A function must remain a call wherever the session's authority tests its author.
   func mayInline(by rule: OptimizerRule) -> Bool {
-    guard inlining.attemptsLeft > 0, relationCount < SQLLimits.relationsMax / 4,
+    guard inlining.attemptsLeft > 0, !context.testsCode, relationCount < SQLLimits.relationsMax / 4,
       nodeCount < SQLLimits.expressionSizeMax / 4, !context.disabledRules.contains(RuleSet(rule))
     else { return false }
     inlining.attemptsLeft -= 1

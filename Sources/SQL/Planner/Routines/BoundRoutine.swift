@@ -21,6 +21,8 @@ package final class BoundRoutine: Sendable {
   package let writtenArguments: [Argument]
   /// Set if the call is written as a user-defined operator. The routine may then be a built-in one.
   package let operation: AddOnDescriptor?
+  /// The authors of the stored definitions that contain the call. Empty for a call in a statement's own text.
+  package let choosers: [CodeAuthor]
 
   /// The columns of CALL, or nil for a procedure without output parameters.
   package var resultColumns: [ResultColumn]? {
@@ -29,13 +31,14 @@ package final class BoundRoutine: Sendable {
 
   package init(
     _ descriptor: RoutineDescriptor, declared: RoutineDescriptor? = nil, fields: [Field]? = nil,
-    writtenArguments: [Argument] = [], operation: AddOnDescriptor? = nil
+    writtenArguments: [Argument] = [], operation: AddOnDescriptor? = nil, chosenBy choosers: [CodeAuthor]
   ) {
     self.declared = declared ?? descriptor
     self.descriptor = descriptor
     self.fields = fields ?? descriptor.resultFields
     self.writtenArguments = writtenArguments
     self.operation = operation
+    self.choosers = choosers
   }
 
   /// Returns the name of a built-in or user-defined function for messages.
@@ -82,4 +85,6 @@ package protocol RoutineInvoker: Sendable {
   func value(of routine: BoundRoutine, _ call: Call) throws -> Datum
   /// Calls a set-returning function. The iterator returns one result at a time, and nil after the last.
   func values(of routine: BoundRoutine, _ call: Call) throws -> () throws -> Datum?
+  /// Throws 42501 unless the session's authority lets these authors do this with the rights of the current role.
+  func check(_ use: CodeUse, chosenBy authors: [CodeAuthor], _ context: any FunctionContext) throws
 }

@@ -108,7 +108,7 @@ struct RoutineBinder {
       written.append(.init(parameter: position, isNamed: number >= arguments.count - syntax.argumentNames.count))
     }
     binder.noteUse(of: declared, at: syntax.name.location)
-    return (BoundRoutine(actual, declared: declared, writtenArguments: written), inputs)
+    return (BoundRoutine(actual, declared: declared, writtenArguments: written, chosenBy: binder.authors), inputs)
   }
 
   /// Returns the routine with its actual types, and the value of each input parameter.
@@ -119,7 +119,7 @@ struct RoutineBinder {
     var match = match
     for (position, parameter) in declared.parameters.enumerated() where !match.positions.contains(position) {
       guard let stored = parameter.defaultValue else { continue }
-      values.append(try binder.bind(stored))
+      values.append(try binder.writtenBy([.role(declared.owner)]) { try binder.bind(stored) })
       match.positions.append(position)
       match.types.append(parameter.type)
     }

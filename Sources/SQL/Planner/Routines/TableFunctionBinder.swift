@@ -149,7 +149,8 @@ struct TableFunctionBinder {
       return binder.populating(result, fields)
     }
     let typed = BoundRoutine(
-      routine.descriptor, declared: routine.declared, fields: fields, writtenArguments: routine.writtenArguments)
+      routine.descriptor, declared: routine.declared, fields: fields, writtenArguments: routine.writtenArguments,
+      chosenBy: routine.choosers)
     return try binder.call(typed, call.arguments)
   }
 }

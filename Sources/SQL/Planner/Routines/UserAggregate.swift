@@ -81,7 +81,13 @@ struct UserAggregate: Sendable {
   private let initialValue: Datum?
 
   /// The routine has its actual types. Throws 42P13 or 42804 if the functions do not fit them.
-  init(_ definition: AggregateDescriptor, of routine: RoutineDescriptor, _ binder: Binder) throws {
+  init(_ definition: AggregateDescriptor, of routine: BoundRoutine, _ binder: Binder) throws {
+    self = try binder.writtenBy(routine.choosers + [.role(routine.declared.owner)]) {
+      try UserAggregate(definition, binding: routine.descriptor, binder)
+    }
+  }
+
+  private init(_ definition: AggregateDescriptor, binding routine: RoutineDescriptor, _ binder: Binder) throws {
     let state = definition.stateType
     let types = [state] + routine.inputTypes
     let transition = try Self.step(definition.transition, types, result: state, of: routine, binder)
@@ -114,7 +120,7 @@ struct UserAggregate: Sendable {
       throw SQLError.unsupported(
         "OVER for the aggregate \(routine.declared.name), whose final function changes its state,")
     }
-    let aggregate = try UserAggregate(chosen, of: routine.descriptor, binder)
+    let aggregate = try UserAggregate(chosen, of: routine, binder)
     return routine.function(aggregate: aggregate, builtIn: nil, invoker: binder.context.routineInvoker)
   }
 
@@ -132,7 +138,7 @@ struct UserAggregate: Sendable {
       let polymorphism = try Polymorphism(parameters: declared.inputTypes, arguments: types)
       let actual = try declared.mappingTypes(polymorphism.actualType)
       if types.elementsEqual(actual.inputTypes, by: { Cast.preservesValues(from: $0, to: $1) }) {
-        call = try binder.call(BoundRoutine(actual, declared: declared), arguments)
+        call = try binder.call(BoundRoutine(actual, declared: declared, chosenBy: binder.authors), arguments)
       }
     }
     guard let call, let function = call.function, case .scalar(let body) = function.body, call.type == result,

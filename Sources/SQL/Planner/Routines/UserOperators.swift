@@ -37,7 +37,7 @@ struct UserOperators {
     if let chosen = try resolve(name, types), let function = chosen.operation?.function {
       noteUse(of: chosen)
       binder.activeRecorder?.note(userOperator: chosen.oid, named: name.description, for: types)
-      return try call(function, operands, as: chosen)
+      return try binder.writtenBy([.role(chosen.owner)]) { try call(function, operands, as: chosen) }
     }
     // A dump qualifies the operators of an extension with its schema.
     let hasExtensionOperand = types.contains {
@@ -141,7 +141,8 @@ struct UserOperators {
     }
     let written: [BoundRoutine.Argument] = declared.parameters.indices.filter { declared.parameters[$0].mode.isInput }
       .map { .init(parameter: $0, isNamed: false) }
-    let routine = BoundRoutine(actual, declared: declared, writtenArguments: written, operation: operation)
+    let routine = BoundRoutine(
+      actual, declared: declared, writtenArguments: written, operation: operation, chosenBy: binder.authors)
     let result: Expression
     if let name = support.builtInName {
       guard operation != nil else { return try binder.call(name, inputs) }
@@ -213,7 +214,11 @@ struct UserOperators {
     var result = value
     if let function = cast.function {
       let further = [Expression(.integer(modifier), type: .int4), Expression(.bool(context == .explicit), type: .bool)]
-      result = try call(function, [value] + further, as: nil)
+      // A cast has no owner. The owner of either type can have created it.
+      let authors: [CodeAuthor] = [value.type.base, type.base].compactMap { ($0.element ?? $0).definition }.map {
+        .role($0.owner)
+      }
+      result = try binder.writtenBy(authors) { try call(function, [value] + further, as: nil) }
     } else {
       for step in [SQLType.text, type.base] where result.type != step {
         result = Expression(.cast(isExplicit: true), [result], type: step)

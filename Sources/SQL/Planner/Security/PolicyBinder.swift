@@ -221,9 +221,11 @@ package struct PolicyBinder {
     let source = try binder.naming(BoundSource(.unit, range), of: .table(table), condition.references.first, name, nil)
     let scope = Scope(level: Scope.Level(depth: binder.columns[scan.keyColumn].depth))
     scope.add(source.ranges, visible: source.visible)
-    do { return .all(try binder.bindCondition(select.condition, in: scope, clause: .condition)) } catch var error
-      as SQLError
-    {
+    do {
+      return try binder.writtenBy([.role(table.owner)]) {
+        .all(try binder.bindCondition(select.condition, in: scope, clause: .condition))
+      }
+    } catch var error as SQLError {
       error.location = nil
       throw error
     }

@@ -15,10 +15,12 @@ package struct TriggerCall {
     /// The ids of the columns that an update assigns, if they are known.
     var updatedColumns: [UInt16]?
     package let columns: [ColumnDescriptor]
+    /// The trigger's author chooses the function and its arguments, and the relation's owner the types of the rows.
+    package let authors: [CodeAuthor]
 
     package init(
       _ trigger: TriggerDescriptor, event: TriggerEvent, relation: OID, relationName: String, schemaName: String,
-      columns: [ColumnDescriptor]
+      columns: [ColumnDescriptor], authors: [CodeAuthor]
     ) {
       self.trigger = trigger
       self.event = event
@@ -26,6 +28,7 @@ package struct TriggerCall {
       self.relationName = relationName
       self.schemaName = schemaName
       self.columns = columns
+      self.authors = authors
     }
 
     package func assignsAny(of ids: [UInt16]) -> Bool { updatedColumns?.contains(where: ids.contains) ?? true }

@@ -22,8 +22,6 @@ package final class SessionAccess {
 
   /// Whether `usableSchemas` checks privileges. The node's own sessions and the row API name their schemas.
   package var checksSearchPath = false
-  /// Whether the session writes in the name of a role that has run no statement, as the expiry of rows does.
-  package var isUnattended = false
   /// Whether a replication connection is starting, or is running a command that is not SQL.
   var runsReplicationCommand = false
   /// Whether its last call has left out a schema.
@@ -46,37 +44,11 @@ package final class SessionAccess {
 
   // MARK: - Acting as an owner
 
-  /// Runs `body` with the rights of a table's owner, who also becomes `current_user`.
-  ///
-  /// An owner chooses a table's defaults, checks and index expressions. Where another user's statement evaluates them without
-  /// naming the table as its target, they must neither gain that user's rights nor fail for lack of them.
-  package func acting<Result>(asOwnerOf table: TableDescriptor, _ body: () throws -> Result) throws -> Result {
-    precondition(!table.isImplicit, "the descriptor of an implicit table does not name its owner")
-    return try acting(as: table.owner, body)
-  }
-
-  /// Runs `body` as another role, or for nil as the client.
-  package func acting<Result>(as owner: String?, _ body: () throws -> Result) rethrows -> Result {
-    let statement = statements.current
-    let protected = protectsSettings(from: owner) ? session.settings.values : nil
-    let outer = exchange(&statement.actingOwner, with: owner)
-    defer {
-      statement.actingOwner = outer
-      if let protected, protected.current !== session.settings.current { session.settings.values = protected }
-    }
-    return try body()
-  }
-
-  /// Whether code that is about to run as this role must leave no settings behind. With `search_path`, it could otherwise choose what
-  /// the names in the later triggers of an unattended session mean.
-  func protectsSettings(from role: String?) -> Bool { isUnattended && role != nil && role != identity.user }
-
-  /// Throws if another role's temporary objects could hide those that the later triggers of an unattended session name.
+  /// Throws under a borrowed authority. One role's temporary objects could hide those that the next role's trigger names.
   package func checkMayCreateTemporaryObjects() throws {
-    guard isUnattended, identity.user != session.settings.current.role ?? identity.loginUser else { return }
+    guard identity.authority.kind == .borrowed else { return }
     throw SQLError(
-      .insufficientPrivilege,
-      "role \"\(identity.user)\" cannot create temporary objects while another role's rows expire",
+      .insufficientPrivilege, "cannot create temporary objects while rows expire or a lease ends",
       hint: "Use a permanent table in the trigger.")
   }
 
@@ -87,7 +59,7 @@ package final class SessionAccess {
     var requirement = Requirement(object: securable(.table(table)), privileges: .select)
     requirement.unfilteredTable = table
     return try sequence(first: statements.current, next: { $0.cause }).map { $0.actingOwner }.allSatisfy { role in
-      try acting(as: role) { try allows { $0.meets(requirement) } }
+      try session.authority.acting(as: role) { try allows { $0.meets(requirement) } }
     }
   }
 
@@ -97,50 +69,6 @@ package final class SessionAccess {
     throw SQLError(
       .insufficientPrivilege, "cannot set parameter \"\(parameter)\" while acting as the owner of a table or a function"
     )
-  }
-
-  /// Throws if an unattended session would give its own role's rights to the author of a trigger. A role that may only refer to a table
-  /// can add a trigger to its own table, to which deletions cascade. It then chooses the arguments and the types of the row, so the
-  /// owner of the table counts as well as that of the function.
-  func checkMayFire(_ routine: RoutineDescriptor, at site: TriggerCall.Site, in catalog: CatalogSnapshot) throws {
-    guard isUnattended, statements.current.actingOwner == nil, !routine.isSecurityDefiner, routine.language != .c
-    else { return }
-    let authors = [routine.owner, catalog.relation(site.relation)?.owner].compactMap { $0 }
-    let policy = try policy()
-    guard let author = authors.first(where: { !Principal($0, in: policy).canSetRole(identity.user) }) else { return }
-    throw SQLError(
-      .insufficientPrivilege,
-      "trigger \"\(site.trigger.name)\" would give role \"\(author)\" the rights of role \"\(identity.user)\"",
-      hint: "Make function \(routine.name) SECURITY DEFINER, so that it runs as its owner.")
-  }
-
-  /// Like `checkMayFire`, for the conditions of the table from which an unattended session deletes. Any role with the
-  /// privilege TRIGGER may have written them. The action of a foreign key needs no check, because it evaluates
-  /// conditions as the owner of their table.
-  package func checkMayEvaluateConditions(of rules: TriggerRules) throws {
-    for rule in rules.list {
-      guard let condition = rule.condition else { continue }
-      let policy = try policy()
-      guard condition.contains(where: { lendsRights($0, in: policy) }) else { continue }
-      throw SQLError(
-        .insufficientPrivilege,
-        "the condition of trigger \"\(rule.site.trigger.name)\" cannot run as role \"\(identity.user)\"",
-        hint: "Move the condition into a SECURITY DEFINER function, so that it runs as that function's owner.")
-    }
-  }
-
-  /// Whether this node of an expression could have an effect that a role with fewer rights has chosen.
-  private func lendsRights(_ node: Expression, in policy: AccessPolicy) -> Bool {
-    func isUntrusted(_ role: String) -> Bool { !Principal(role, in: policy).canSetRole(identity.user) }
-    // The constraints of a domain can call any function.
-    guard let function = node.appliedFunction else { return node.operation == .domainCheck }
-    if let routine = function.definition.flatMap({ $0 as? BoundRoutine }) {
-      if let operation = routine.operation, operation.extensionOID == nil, isUntrusted(operation.owner) { return true }
-      let descriptor = routine.descriptor
-      if descriptor.language != .c { return !descriptor.isSecurityDefiner && isUntrusted(descriptor.owner) }
-    }
-    if ["clock_timestamp", "gen_random_uuid", "random"].contains(function.name) { return false }
-    return !function.traits.isDisjoint(with: [.volatile, .runsStatements, .checksDomains]) || node.type.hasDomains
   }
 
   // MARK: - The policy

@@ -27,12 +27,12 @@ package final class Session {
 
   /// Throws 3D000 if the database does not exist, 42501 if the user may not connect to it, and the errors of SET for the parameters.
   package init(
-    engine: SQLEngine, host: any SessionHost, client: any SessionClient, user: String, database: String?,
+    engine: SQLEngine, host: any SessionHost, client: any SessionClient, authority: Authority, database: String?,
     parameters: [(String, String)],
     processID: Int32, credential: LoginCredential = .token, nodeDefaults: [(String, String)] = [],
     ignoredInDatabase: [String] = []
   ) throws {
-    let state = SessionState(engine: engine, host: host, user: user, processID: processID)
+    let state = SessionState(engine: engine, host: host, authority: authority, processID: processID)
     self.state = state
     self.client = client
     blocks = TransactionBlocks(state)
@@ -48,7 +48,7 @@ package final class Session {
       try InitialSettings(state.access, state.settings, state.notices, state.node).apply(
         node: nodeDefaults, client: parameters, ignoredInDatabase: ignoredInDatabase)
       try state.access.authorize([
-        Requirement(object: Securable(state.identity.database), privileges: .connect, role: user)
+        Requirement(object: Securable(state.identity.database), privileges: .connect, role: authority.role)
       ])
     } catch {
       state.access.audit(SQLError(error))

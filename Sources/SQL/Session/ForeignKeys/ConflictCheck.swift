@@ -7,7 +7,7 @@ import FSSQLTypes
 /// Connects exclusion constraints and deferrable keys with the queue of `ForeignKeyChecks`.
 ///
 /// An event has only the keys of rows. The check reads them again, so a row that has since been changed or deleted counts as it is then.
-/// It evaluates the index's expressions in the `SecurityContext` in which the rows were written.
+/// It evaluates the index's expressions under the `CapturedAuthority` with which the rows were written.
 struct ConflictCheck {
   private let session: SessionState
   private var catalog: CatalogSnapshot { session.transaction.catalog }
@@ -20,14 +20,15 @@ struct ConflictCheck {
       isDeferrable: index.isDeferrable, isInitiallyDeferred: index.conflicts?.isInitiallyDeferred == true)
     return ForeignKeyEvent(
       key: index.oid, child: table.oid, kind: .indexed, isImmediate: false, options: timing,
-      values: rowKeys.map { [Datum.bytes($0)] }, context: index.expressions.isEmpty ? nil : try SecurityContext(session)
+      values: rowKeys.map { [Datum.bytes($0)] },
+      authority: index.expressions.isEmpty ? nil : try CapturedAuthority(session)
     )
   }
 
   /// Does nothing if the constraint has been dropped. Throws 23505 or 23P01.
   @inline(never) func run(_ event: ForeignKeyEvent) throws {
-    guard let context = event.context else { return try check(event) }
-    do { try context.run(in: session) { try check(event) } } catch var error as SQLError
+    guard let authority = event.authority else { return try check(event) }
+    do { try authority.run(in: session) { try check(event) } } catch var error as SQLError
       where error.state == .uniqueViolation || error.state == .exclusionViolation
     {
       // The current role gets the error, and may have fewer rights than the writer.

@@ -28,7 +28,7 @@ struct ForeignKeyEvent {
   var byteCount = 0
   var spilled: [SpilledValues] = []
   /// Set if the check evaluates the expressions of an index. A foreign key needs none: it always acts as the table's owner.
-  var context: SecurityContext?
+  var authority: CapturedAuthority?
 
   /// Whether the event's action changes the referencing table.
   var writesChild: Bool { isImmediate && (kind == .deleted ? options.onDelete : options.onUpdate) != .restrict }
@@ -36,10 +36,10 @@ struct ForeignKeyEvent {
   /// A cascading update must see all of a statement's changes at once, because a new value may be another row's old one.
   var canSpill: Bool { !values.isEmpty && replacements.isEmpty }
 
-  /// Joins the event with a recent one of the same kind and context, or else appends it.
+  /// Joins the event with a recent one of the same kind and authority, or else appends it.
   func add(to events: inout [ForeignKeyEvent]) {
     let recent = max(events.count - 64, 0)..<events.count
-    let same = recent.last { events[$0].key == key && events[$0].kind == kind && events[$0].context == context }
+    let same = recent.last { events[$0].key == key && events[$0].kind == kind && events[$0].authority == authority }
     guard let position = same else { return events.append(self) }
     events[position].values += values
     events[position].replacements += replacements

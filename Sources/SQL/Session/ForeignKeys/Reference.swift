@@ -430,7 +430,7 @@ package final class Reference {
       return try session.statements.run {
         session.statement.cause = cause
         defer { session.statement.cause = nil }
-        return try session.access.acting(asOwnerOf: child) {
+        return try session.authority.acting(as: child.owner) {
           let plan = try statement.plan(session)
           if plan.routineCalls.areAny {
             try transaction.prepareForRoutines(of: plan)

@@ -14,7 +14,7 @@ package final class NotificationRelay {
   static let readTimeout = Nanoseconds.seconds(1)
 
   package init(engine: SQLEngine, host: any SessionHost) {
-    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .system)
   }
 
   /// The time until the next poll. Nil if the lane has no listeners.

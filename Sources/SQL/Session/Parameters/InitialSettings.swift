@@ -20,30 +20,42 @@ package struct InitialSettings {
 
   /// Throws the errors of SET for the client's values. A stored value that is no longer valid only causes a warning.
   ///
+  /// Under the system authority, the owner of the database chooses nothing, and the search path is `pg_catalog`.
+  ///
   /// - Parameter ignoredInDatabase: The lower-case names of the parameters that the database's owner must not choose.
   package func apply(node: [(String, String)], client: [(String, String)], ignoredInDatabase: [String] = []) throws {
+    let isSystem = access.identity.authority.kind == .system
     for (name, value) in node { try set(name, to: value, source: "configuration file") }
-    let policy = try access.policy()
-    let database = access.identity.database.oid
-    let user = access.identity.loginUser
-    let levels: [(OID, String?, String)] = [
-      (0, nil, "global"), (database, nil, "database"), (0, user, "user"), (database, user, "database user"),
-    ]
-    for (database, role, source) in levels where policy.version != nil {
-      for assignment in SessionDefaults(database: database, role: role, in: policy).assignments {
-        if source == "database", ignoredInDatabase.contains(assignment.name.asciiLowercased) { continue }
-        do { try set(assignment.name, to: assignment.value, source: source) } catch let error as SQLError
-          where ["0A", "22", "42", "54", "55"].contains(String(error.state.code.prefix(2)))
-        {
-          notices.add(error.message, error.state, severity: .warning)
-        }
+    let identity = access.identity
+    for (name, value, source) in Self.defaults(of: identity.loginUser, in: identity.database.oid, try access.policy()) {
+      if source == "database", isSystem || ignoredInDatabase.contains(name.asciiLowercased) { continue }
+      do { try set(name, to: value, source: source) } catch let error as SQLError
+        where ["0A", "22", "42", "54", "55"].contains(String(error.state.code.prefix(2)))
+      {
+        notices.add(error.message, error.state, severity: .warning)
       }
     }
     for (name, value) in client {
       try access.checkCanSet(name)
       try set(name, to: value, source: "client")
     }
+    if isSystem { try set("search_path", to: "pg_catalog", source: "override") }
     settings.values = (settings.initial, settings.initial)
+  }
+
+  /// Returns the stored defaults of a role in a database, in ascending precedence. Sources are named as in `pg_settings`.
+  static func defaults(of role: String, in database: OID, _ policy: AccessPolicy) -> [(
+    name: String, value: String, source: String
+  )] {
+    guard policy.version != nil else { return [] }
+    let levels: [(database: OID, role: String?, source: String)] = [
+      (0, nil, "global"), (database, nil, "database"), (0, role, "user"), (database, role, "database user"),
+    ]
+    return levels.flatMap { level in
+      SessionDefaults(database: level.database, role: level.role, in: policy).assignments.map {
+        ($0.name, $0.value, level.source)
+      }
+    }
   }
 
   private func set(_ name: String, to value: String, source: String) throws {

@@ -12,7 +12,7 @@ final class PlanningScope {
     let database: OID
     /// Zero outside the default database, whose plans alone can use the tables of the row API.
     let directoryGeneration: UInt64
-    /// An encoding of the above, of the schemas of the search path, and of the settings with which literals are read.
+    /// An encoding of the above, of the kind of authority, of the schemas of the search path, and of the settings with which literals are read.
     let bytes: [UInt8]
 
     func matches(_ other: Key) -> Bool { catalog === other.catalog && bytes.hasSameBytes(as: other.bytes) }
@@ -44,6 +44,7 @@ final class PlanningScope {
     bytes.appendLittleEndian(transaction.database.oid)
     bytes.appendLittleEndian(generation)
     bytes.append(UInt8(truncatingIfNeeded: settings.extraFloatDigits))
+    bytes.append(session.identity.authority.kind.rawValue)
     bytes.append(settings.disabledMethods.rawValue)
     withUnsafeBytes(of: settings.disabledRules.rawValue) { bytes += $0 }
     bytes.append(session.postgresVersion.rawValue << 1 | (settings.escapesBytes ? 1 : 0))
@@ -78,7 +79,7 @@ final class PlanningScope {
     }
   }
 
-  /// Whether the session for which this scope was made is still in it. Its user and its settings must be the same.
+  /// Whether the session for which this scope was made is still in it. Its authority and its settings must be the same.
   func isCurrent(in session: SessionState) -> Bool {
     let transaction = session.openTransaction()
     return !isMomentary && key.catalog === transaction.stored

@@ -15,9 +15,16 @@ struct SessionRoutines: RoutineInvoker {
   func values(of routine: BoundRoutine, _ call: Call) throws -> () throws -> Datum? {
     try call.session.routines.values(of: routine, call.values)
   }
+
+  func check(_ use: CodeUse, chosenBy authors: [CodeAuthor], _ context: any FunctionContext) throws {
+    guard let session = (context as? StatementContext)?.session else {
+      preconditionFailure("only statements call functions")
+    }
+    try CodeGate(session).check(use, chosenBy: authors)
+  }
 }
 
-/// Invokes a session's routines: checks the privilege, applies the role and the settings, and keeps the compiled bodies.
+/// Invokes a session's routines: checks the authority and the privilege, applies the role and the settings, and keeps the compiled bodies.
 package final class RoutineRunner {
   /// A routine with the types of one call, or for one trigger.
   private final class Entry {
@@ -92,7 +99,7 @@ package final class RoutineRunner {
   /// Runs the function of a trigger. Returns a value for each of the site's columns, or nil if it has returned null.
   package func fire(_ descriptor: RoutineDescriptor, _ call: TriggerCall) throws -> [Datum]? {
     let known = catalog === session.transaction.stored ? entries[descriptor.oid]?.first { $0.trigger != nil } : nil
-    let routine = known?.routine ?? BoundRoutine(descriptor)
+    let routine = known?.routine ?? BoundRoutine(descriptor, chosenBy: [])
     return try invoke(entry(for: routine, trigger: call.site.trigger.oid), trigger: call.site) {
       try $0.fire(call, nested)
     }
@@ -241,6 +248,9 @@ package final class RoutineRunner {
     let routine = entry.routine
     return try inFrame(routine.descriptor.volatility, controlsTransaction: controlsTransaction) { frame in
       frame.trigger = trigger
+      if session.identity.authority.testsCode {
+        try CodeGate(session).check(.routine(routine.declared), chosenBy: trigger?.authors ?? routine.choosers)
+      }
       if trigger == nil, entry.authorizedIn != nested.generation {
         try session.access.require(anyOf: .execute, on: Securable(routine.declared, in: session.transaction.database))
         entry.authorizedIn = nested.generation
@@ -263,17 +273,14 @@ package final class RoutineRunner {
     throws -> Result
   {
     // A table's owner must not leave settings behind in the session of an administrator who rebuilds that table.
-    let isProtected =
-      context.routineAccess == .nothing
-      || routine.descriptor.isSecurityDefiner && session.access.protectsSettings(from: routine.descriptor.owner)
-    let protected = isProtected ? session.settings.values : nil
+    let protected = context.routineAccess == .nothing ? session.settings.values : nil
     defer { if let protected, protected.current !== session.settings.current { session.settings.values = protected } }
     guard routine.descriptor.isSecurityDefiner else { return try body() }
-    let caller = exchange(&context.actingOwner, with: routine.descriptor.owner)
-    defer { context.actingOwner = caller }
-    nested.noteScope()
-    try nested.notePolicy()
-    return try body()
+    return try session.authority.acting(as: routine.descriptor.owner) {
+      nested.noteScope()
+      try nested.notePolicy()
+      return try body()
+    }
   }
 
   /// Runs `body` with the values of SET clauses. They end with the routine, unless that uses SET without LOCAL for the same parameter.

@@ -1,9 +1,11 @@
 import FSSQLCatalog
 
-/// Identifies a session: its users, its database and its process ID.
+/// Identifies a session: its authority, its users, its database and its process ID.
 package final class SessionIdentity {
-  /// The user who has logged in.
-  package var loginUser: String { didSet { settings.planningScope = nil } }
+  /// For whom the session works at present. `AuthoritySwitch` changes it for parts of the work.
+  package internal(set) var authority: Authority { didSet { settings.planningScope = nil } }
+  /// The user who has logged in, or the role for which a session without a client works.
+  package private(set) var loginUser: String
   /// What `loginUser` has presented.
   package var credential = LoginCredential.token
   package let processID: Int32
@@ -11,11 +13,18 @@ package final class SessionIdentity {
   private let settings: SessionSettings
   private let statements: StatementStack
 
-  init(user: String, processID: Int32, _ settings: SessionSettings, _ statements: StatementStack) {
-    loginUser = user
+  init(authority: Authority, processID: Int32, _ settings: SessionSettings, _ statements: StatementStack) {
+    self.authority = authority
+    loginUser = authority.role
     self.processID = processID
     self.settings = settings
     self.statements = statements
+  }
+
+  /// Makes a session that serves many callers work for the next one.
+  @inline(__always) package func begin(_ next: Authority) {
+    authority = next
+    loginUser = next.role
   }
 
   /// It differs from `loginUser` after SET SESSION AUTHORIZATION.

@@ -29,6 +29,7 @@ package final class SessionState: CatalogContext {
 
   package var sequences = Sequences()
   package private(set) lazy var nested = NestedStatements(self)
+  package private(set) lazy var authority = AuthoritySwitch(self)
   package private(set) lazy var routines = RoutineRunner(self)
   package private(set) lazy var transactionIDs = TransactionIDs(node, notices)
   private(set) lazy var rowHandles = RowHandles(memory, seed: node.host.random())
@@ -53,10 +54,11 @@ package final class SessionState: CatalogContext {
   /// A committed transaction, whose object the next one uses.
   private var spareTransaction: SQLTransaction?
 
-  package init(engine: SQLEngine, host: any SessionHost, user: String, processID: Int32) {
+  /// `processID` is 0 for a session without a client.
+  package init(engine: SQLEngine, host: any SessionHost, authority: Authority, processID: Int32 = 0) {
     memory = MemoryAccount(engine.memory)
     settings = SessionSettings(memory)
-    identity = SessionIdentity(user: user, processID: processID, settings, statements)
+    identity = SessionIdentity(authority: authority, processID: processID, settings, statements)
     notices = Notices(settings)
     monitoring = SessionMonitoring(host.tracer, settings)
     node = NodeClient(engine, host, identity, memory, settings, statements, temporary, cursors, monitoring.tracer)

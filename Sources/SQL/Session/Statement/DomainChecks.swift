@@ -3,9 +3,10 @@ import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLTypes
 
-/// Keeps the compiled constraints of domains for as long as the catalog stays the same.
+/// Keeps the compiled constraints of domains for as long as the catalog and the kind of authority stay the same.
 final class DomainChecks {
   private var catalog: StoredCatalog?
+  private var testsCode = false
   /// A check is taken out while it runs, because it may need the same domain again. Never iterated.
   private var idle: [OID: DomainCheck] = [:]
 
@@ -14,12 +15,14 @@ final class DomainChecks {
   /// Throws 23502 or 23514, or 42704 if the domain has been dropped.
   func check(_ value: Datum, against domain: UserType, _ context: StatementContext) throws {
     let current = context.session.openTransaction().stored
-    if catalog !== current || idle.count > Self.idleMax {
+    let isTested = context.testsCode
+    if catalog !== current || testsCode != isTested || idle.count > Self.idleMax {
       catalog = current
+      testsCode = isTested
       idle = [:]
     }
     let check = try idle.removeValue(forKey: domain.oid) ?? compile(domain, context)
-    defer { if catalog === current { idle[domain.oid] = check } }
+    defer { if catalog === current, testsCode == isTested { idle[domain.oid] = check } }
     guard var error = try check.violation(by: value, context) else { return }
     error.schema = domain.schemaName
     error.dataType = domain.name

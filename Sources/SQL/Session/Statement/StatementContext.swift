@@ -140,6 +140,7 @@ extension StatementContext: PlanningContext {
   package var currentRowKey: Function { Cursors.currentRowKey }
   package var systemColumns: SystemColumnFunctions { SessionSystemColumns.functions }
   package var routineInvoker: any RoutineInvoker { SessionRoutines() }
+  package var testsCode: Bool { session.identity.authority.testsCode }
 
   package func policies(of table: TableDescriptor, for role: String?) throws -> [OID]? {
     try PolicySelector(session.access, settings, session.statement).policies(of: table, for: role)
@@ -376,6 +377,11 @@ extension StatementContext: ExecutionEnvironment {
 
   package func fire(_ call: TriggerCall) throws -> [Datum]? {
     try session.transaction.triggers.fire(call, for: nil)
+  }
+
+  package func removingEntries(from index: IndexDescriptor, of table: TableDescriptor, _ body: () throws -> Void) throws
+  {
+    try session.authority.removingEntries(from: index, of: table, body)
   }
 
   package func mayShowValues(of table: TableDescriptor) throws -> Bool {

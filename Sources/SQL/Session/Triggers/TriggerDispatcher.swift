@@ -65,7 +65,6 @@ package final class TriggerDispatcher {
     guard let routine = transaction.catalog.routine(trigger.function) else {
       throw SQLError(.undefinedFunction, "the function of trigger \"\(trigger.name)\" has been dropped")
     }
-    try session.access.checkMayFire(routine, at: call.site, in: transaction.catalog)
     running.append((call.site, queue))
     defer { running.removeLast() }
     let row = try session.routines.fire(routine, call)

@@ -37,7 +37,8 @@ final class TargetSession {
     self.definition = definition
     self.position = position
     session = try Session(
-      engine: other.engine, host: other.host, client: input, user: definition.owner, database: database.name,
+      engine: other.engine, host: other.host, client: input, authority: .subscription(owner: definition.owner),
+      database: database.name,
       parameters: Self.settings + [("application_name", "subscription " + definition.name)], processID: processID)
     state = session.state
     guard state.identity.database.oid == database.oid, let store = SubscriptionStore(state) else { throw Superseded() }

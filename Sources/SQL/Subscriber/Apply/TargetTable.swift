@@ -52,7 +52,7 @@ final class TargetTable {
     self.context = context
     self.keepAlive = keepAlive
     defaults = try mapping.unpublished.map { (position: Int) -> (position: Int, value: ScalarExpression) in
-      (position, try Evaluator(context).compile(binder.defaultValue(of: table.columns[position])))
+      (position, try Evaluator(context).compile(binder.defaultValue(of: table.columns[position], in: table)))
     }
     if table.isPartitioned {
       let rules = try binder.rules(for: table)

@@ -43,7 +43,7 @@ package final class SubscriptionLauncher {
   package init(_ service: SubscriptionService, engine: SQLEngine, host: any SessionHost, spawn: @escaping Spawn) {
     self.service = service
     self.spawn = spawn
-    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .system)
     passwords = PasswordKeeper(service, session.node)
     id = host.random()
   }

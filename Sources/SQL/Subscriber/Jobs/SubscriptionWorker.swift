@@ -32,7 +32,7 @@ final class SubscriptionWorker {
     self.job = job
     self.service = service
     self.processID = processID
-    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .system)
   }
 
   /// Returns when the subscription has stopped or changed, or the session is terminated.

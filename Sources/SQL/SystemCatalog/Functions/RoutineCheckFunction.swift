@@ -39,7 +39,7 @@ enum RoutineCheckFunction {
     return try triggers.flatMap { (trigger: TriggerDescriptor) -> [RoutineFinding] in
       let site = TriggerCall.Site(
         trigger, event: trigger.events[0], relation: table.oid, relationName: table.name,
-        schemaName: catalog.schema(table.schema)?.name ?? "", columns: table.columns)
+        schemaName: catalog.schema(table.schema)?.name ?? "", columns: table.columns, authors: [.unrecorded])
       return try call.session.routines.check(routine, at: site)
     }
   }

@@ -131,7 +131,7 @@ package final class Clients {
       hello: parts.hello, node: parts.node, inbox: parts.inbox, lanes: lanes, log: log, connections: connections,
       faults: parts.faults)
     tableCalls = SQLTableDispatcher(
-      inbox: parts.inbox, connections: connections, identities: identities, sql: sql)
+      connections: connections, identities: identities, sql: sql)
     sql.deliverDirectReplies { [unowned http] in http.reply($0, $1) }
     parts.faults?.isPeer = { [weak connections] slot in connections?.slots[slot]?.peer != nil }
   }

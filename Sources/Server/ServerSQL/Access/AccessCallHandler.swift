@@ -37,7 +37,7 @@ final class AccessCallHandler {
       known = .issueToken(user: user, lifetimeSeconds: lifetime, hasPassword: connection.cachedToken.hasPassword(view))
     }
     start(head, view, handle, connection, session) { [call = known] engine, fiber, user, timeout in
-      AccessService(engine: engine, host: fiber, user: user, timeout: timeout).serve(call)
+      AccessService(engine: engine, host: fiber, authority: .client(user), timeout: timeout).serve(call)
     }
   }
 

@@ -13,7 +13,7 @@ final class AccessTaskRunner: AccessTasks {
 
   func readPolicy(timeout: Nanoseconds, then done: @escaping (AccessPolicy?) -> Void) -> Bool {
     run("access policy") { fiber, engine in
-      (try? AccessService(engine: engine, host: fiber, timeout: timeout).refreshPolicy()) != nil
+      (try? AccessService(engine: engine, host: fiber, authority: .system, timeout: timeout).refreshPolicy()) != nil
     } then: { [engine = sql.engine] hasSucceeded in
       done(hasSucceeded ? engine.policy : nil)
     }
@@ -23,7 +23,7 @@ final class AccessTaskRunner: AccessTasks {
     run("audit log") { fiber, engine in
       fiber.leaveLane()
       let drained: Void? = try? queue.drain {
-        try AccessService(engine: engine, host: fiber, timeout: .seconds(10)).appendToAuditLog($0)
+        try AccessService(engine: engine, host: fiber, authority: .system, timeout: .seconds(10)).appendToAuditLog($0)
       }
       return drained != nil
     } then: {

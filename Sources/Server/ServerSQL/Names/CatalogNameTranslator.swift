@@ -27,7 +27,7 @@ final class CatalogNameTranslator: NameTranslator {
   private func run(_ work: @escaping @Sendable (SessionState) -> Reply, then done: @escaping (Reply) -> Void) -> Bool {
     guard fiberCount < Self.fibersMax else { return false }
     let hasStarted = sql.call(for: .task("table names")) { fiber, engine in
-      work(SQLSessions.administratorSession(on: fiber, engine))
+      work(SQLSessions.systemSession(on: fiber, engine))
     } then: { [self] reply in
       fiberCount -= 1
       done(reply)
@@ -103,7 +103,7 @@ extension TableArgument {
       let storage = try Self.storage(named: name, in: scope, names)
       let relation = storage.flatMap(names.relation(storedIn:))
       session.node.startStatementTimer(timeout: timeout)
-      session.identity.loginUser = user
+      session.identity.begin(.system(as: user))
       guard (try? session.node.perform(.refreshDirectory)) != nil, let policy = try? session.access.currentPolicy()
       else {
         throw Self.unavailable

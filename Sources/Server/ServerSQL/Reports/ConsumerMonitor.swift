@@ -57,7 +57,7 @@ final class ConsumerMonitor {
     examined = state
     let result = SessionMutex<(survey: Survey, pause: Nanoseconds)?>(nil)
     isRunning = sessions.call(for: .task("consumers")) { fiber, engine in
-      let session = SQLSessions.administratorSession(on: fiber, engine)
+      let session = SQLSessions.systemSession(on: fiber, engine)
       defer { session.timer.stop() }
       let slots = mayHaveSlots ? engine.decoding.slots(for: session) : nil
       let start = fiber.now

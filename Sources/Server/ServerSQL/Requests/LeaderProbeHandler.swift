@@ -52,7 +52,7 @@ final class LeaderProbeHandler {
     guard clock.now >= nextRefreshAt else { return false }
     nextRefreshAt = .never
     let hasStarted = sql.call(for: .task("leader probe")) { fiber, engine in
-      let session = SQLSessions.administratorSession(on: fiber, engine)
+      let session = SQLSessions.systemSession(on: fiber, engine)
       _ = StorageNames(refreshingIn: session).catalog(of: .standard)
       return Reply(outcome: .done)
     } then: { [self] _ in

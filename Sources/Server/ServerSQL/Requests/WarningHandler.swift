@@ -38,7 +38,7 @@ final class WarningHandler {
     }
     requests += 1
     let hasStarted = sql.call(for: .task("warnings")) { [hasQuorum = node.knowsSystemLeader] fiber, engine in
-      let session = SQLSessions.administratorSession(on: fiber, engine)
+      let session = SQLSessions.systemSession(on: fiber, engine)
       let names = hasQuorum ? StorageNames(refreshingIn: session) : StorageNames(cachedIn: engine)
       return WarningHandler.gather(on: fiber, ReportTranslator(names: names), snapshotAgeSeconds: snapshotAgeSeconds)
     } then: {

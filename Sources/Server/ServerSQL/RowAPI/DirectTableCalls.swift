@@ -3,6 +3,7 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQL
+import FSSQLCatalog
 import FSSQLTypes
 import FSServer
 
@@ -21,7 +22,13 @@ final class DirectTableCalls: @unchecked Sendable {
     /// Set while the node executes it.
     var write: DirectWrite?
 
-    init(_ request: Request) { self.request = request }
+    /// Whether the administrator's token has authenticated the request, whose scope may then lack a user.
+    let isAdministrator: Bool
+
+    init(_ request: Request, isAdministrator: Bool) {
+      self.request = request
+      self.isAdministrator = isAdministrator
+    }
   }
 
   private let access: AccessControl
@@ -67,7 +74,7 @@ final class DirectTableCalls: @unchecked Sendable {
       }
     }
     guard request.trace == nil, !availability.isDraining, let fiber = fiber ?? start() else { return false }
-    waiting.append(Call(request))
+    waiting.append(Call(request, isAdministrator: isAdministrator))
     fiber.signal()
     return true
   }
@@ -115,13 +122,13 @@ final class DirectTableCalls: @unchecked Sendable {
     let request = call.request
     current = call
     fiber.owner = TrapOwner(user: request.operation.scope?.user)
+    var scope = request.operation.scope ?? TableScope()
+    if call.isAdministrator { scope.user = Role.administratorName }
     let outcome: DirectTableService.Outcome =
       if sessions.shared.traps.refuses(fiber.owner) {
         .replied(Reply(TrapLedger.problem(refusing: fiber.owner)))
-      } else if case .scoped(let scope, let operation) = request.operation {
-        service.serve(operation, in: scope, responseBytesMax: request.responseBytesMax)
       } else {
-        service.serve(request.operation, in: TableScope(), responseBytesMax: request.responseBytesMax)
+        service.serve(request.operation.unscoped, in: scope, responseBytesMax: request.responseBytesMax)
       }
     fiber.returnToLane()
     current = nil

@@ -31,7 +31,7 @@ final class ReplicaRuleScheduler {
     let nextTable = catalog.nextTable
     isRunning = sessions.call(for: .task("replica rules")) { fiber, engine in
       fiber.leaveLane()
-      let session = SQLSessions.administratorSession(on: fiber, engine)
+      let session = SQLSessions.systemSession(on: fiber, engine)
       defer { withExtendedLifetime(session) {} }
       return ReplicaRulePublisher(session.node, session.access).publish()
         ? Reply(outcome: .done) : Reply(Problem(.conflict, "The replica rules may be out of date."))

@@ -227,9 +227,9 @@ final class SQLSessions: SessionRunner {
     sessionsByProcessID[entry.key.processID] = nil
   }
 
-  /// Returns a session with the administrator's rights, for the work that `call` runs on behalf of the node.
-  static func administratorSession(on fiber: SessionFiber, _ engine: SQLEngine) -> SessionState {
-    SessionState(engine: engine, host: fiber, user: Role.administratorName, processID: 0)
+  /// Returns a session with the system authority, for the work that `call` runs on behalf of the node.
+  static func systemSession(on fiber: SessionFiber, _ engine: SQLEngine) -> SessionState {
+    SessionState(engine: engine, host: fiber, authority: .system)
   }
 
   /// Runs `work` in a session of its own, and then calls `done` once on the lane, with its reply or with the problem of a trap. The

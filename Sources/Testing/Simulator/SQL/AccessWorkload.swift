@@ -106,7 +106,7 @@ final class AccessWorkload {
   }
 
   private func service(_ connection: SQLConnection) -> AccessService {
-    AccessService(engine: connection.engine, host: connection, timeout: .seconds(10))
+    AccessService(engine: connection.engine, host: connection, authority: .system, timeout: .seconds(10))
   }
 
   /// A promotion may lose the last changes, and a failback undoes them.

@@ -2,6 +2,7 @@ import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
+import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
@@ -123,7 +124,7 @@ final class LargeValueWorkload {
   // MARK: - The row API and feeds
 
   private func serve(_ operation: ClientOperation, _ connection: SQLConnection) -> NodeReply {
-    connection.serve(SQLTableRequest(operation, timeout: .seconds(5)))
+    connection.serve(SQLTableRequest(operation, in: TableScope(user: Role.administratorName), timeout: .seconds(5)))
   }
 
   private func callRowAPI(_ connection: SQLConnection) {

@@ -80,7 +80,7 @@ final class SQLConnection {
       session =
         try session
         ?? Session(
-          engine: engine, host: self, client: self, user: user, database: nil,
+          engine: engine, host: self, client: self, authority: .client(user), database: nil,
           parameters: clients.groups?.parameters ?? [],
           processID: Int32(id.rawValue))
       rows = []

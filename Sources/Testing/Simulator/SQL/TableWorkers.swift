@@ -51,6 +51,8 @@ final class TableWorkers {
       callers[client]?.usedSession = true
       request.scope.user = caller.user
     }
+    // The other simulated clients are the administrator's.
+    if request.scope.user == nil, request.client != nil { request.scope.user = Role.administratorName }
     if let position = idle.lastIndex(where: { $0.connection.machine === machine && $0.connection.isUsable }) {
       let worker = idle.remove(at: position)
       worker.next = (id, request)

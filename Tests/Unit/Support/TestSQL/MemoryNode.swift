@@ -202,7 +202,7 @@ final class MemoryHost: SessionHost {
 
   /// Returns a session without a client. The host must outlive it.
   func makeSession(user: String, processID: Int32 = 0) -> SessionState {
-    SessionState(engine: node.engine, host: self, user: user, processID: processID)
+    SessionState(engine: node.engine, host: self, authority: .client(user), processID: processID)
   }
 
   func execute(_ request: SessionRequest) -> SessionReply {

@@ -31,7 +31,7 @@ package final class DirectTableService {
   private static let bytesPerWork = 8
 
   package init(engine: SQLEngine, host: any SessionHost) {
-    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .system)
     access = session.access
     pages = DirectPages(session.node)
     session.nested.host = .withoutClient
@@ -51,9 +51,10 @@ package final class DirectTableService {
     }
   }
 
-  /// `scope` must be in the default database. If it has no user, the call is the administrator's.
+  /// `scope` must be in the default database. A call without a user is declined.
   package func serve(_ operation: Operation, in scope: TableScope, responseBytesMax: Int) -> Outcome {
-    session.identity.loginUser = scope.user ?? Role.administratorName
+    guard let user = scope.user else { return .declined }
+    session.identity.begin(.client(user))
     // A table whose storage the node does not know yet needs a request. The calls behind this one must not wait long for it.
     session.node.startStatementTimer(timeout: .milliseconds(100))
     defer {

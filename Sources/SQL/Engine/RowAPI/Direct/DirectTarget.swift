@@ -65,7 +65,8 @@ final class DirectTarget {
     usage = statement.usage(of: descriptor.oid)
     let documents = layout.documents
     defaults = descriptor.columns.enumerated().compactMap { position, column in
-      do { return try Self.defaultValue(of: column, documents, statement).map { (position, $0) } } catch {
+      do { return try Self.defaultValue(of: column, in: descriptor, documents, statement).map { (position, $0) } } catch
+      {
         return (position, .computed)
       }
     }
@@ -73,12 +74,12 @@ final class DirectTarget {
 
   /// Returns nil for null.
   private static func defaultValue(
-    of column: ColumnDescriptor, _ documents: DocumentFormat, _ statement: StatementContext
+    of column: ColumnDescriptor, in table: TableDescriptor, _ documents: DocumentFormat, _ statement: StatementContext
   ) throws -> Default? {
     guard column.defaultValue != nil else { return nil }
     guard column.identity == nil else { return .computed }
     let binder = Binder(statement, names: statement.cachedNames)
-    let expression = try binder.defaultValue(of: column)
+    let expression = try binder.defaultValue(of: column, in: table)
     if case .call(let function) = expression.operation, function.definition == nil, function.name == "now" {
       return .transactionTime
     }

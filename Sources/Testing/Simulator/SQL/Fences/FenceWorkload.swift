@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSSQLCatalog
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -115,7 +116,9 @@ final class FenceWorkload {
       }
     let json =
       #"{"name":"\#(table.name)","columns":[\#(columns.joined(separator: ","))],"primary_key":["k"]\#(options)}"#
-    let reply = connection.serve(SQLTableRequest(.createTable(body: Array(json.utf8)), timeout: .seconds(10)))
+    let reply = connection.serve(
+      SQLTableRequest(
+        .createTable(body: Array(json.utf8)), in: TableScope(user: Role.administratorName), timeout: .seconds(10)))
     if let problem = reply.problem { throw SQLError(.serializationFailure, problem.detail) }
   }
 
