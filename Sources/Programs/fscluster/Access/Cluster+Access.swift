@@ -19,20 +19,19 @@ struct TokenInfo: Codable, Equatable {
 }
 
 extension ClientResponse {
-  /// Sends one of fscluster's own statements. With the database's search path, another role's functions and operators could run with
-  /// the caller's rights.
+  /// Sends one of fscluster's own statements. Under the system authority, no other role's code runs with the caller's rights.
   static func toSQL(
     _ statement: String, in database: String? = nil, send: (ClientRequest) throws(CommandError) -> ClientResponse
   ) throws(CommandError) -> ClientResponse {
-    func request(searchPath: String?) -> ClientRequest {
-      let members: [String: String?] = ["statement": statement, "database": database, "search_path": searchPath]
+    func request(with name: String, _ value: String) -> ClientRequest {
+      let members: [String: String?] = ["statement": statement, "database": database, name: value]
       let body = Console.json(members.compactMapValues { $0 })
       return ClientRequest(.post, "/v1/sql", body: Array(body.utf8), isSafeToRetry: statement.hasPrefix("SELECT "))
     }
-    let response = try send(request(searchPath: "pg_catalog"))
-    // A node of release 1.1 does not accept a search path.
+    let response = try send(request(with: "authority", "system"))
+    // A node of release 1.2 does not know authorities. This search path keeps the statement from naming another role's objects.
     guard response.status == 400, response.problem?.sqlState == nil else { return response }
-    return try send(request(searchPath: nil))
+    return try send(request(with: "search_path", "pg_catalog"))
   }
 }
 

@@ -12,6 +12,8 @@ package struct SQLRequest: Equatable, Sendable {
   package var database: String?
   /// Replaces the defaults of the role and the database.
   package var searchPath: String?
+  /// Whether a tool has written the statement. It then runs under the system authority, with the user's privileges.
+  package var isFromTool = false
   package var format: Format
   /// Its user is not filled in.
   package var idempotencyKey: IdempotencyKey?
@@ -58,6 +60,7 @@ package struct SQLRequest: Equatable, Sendable {
       writer.write(UInt8(3))
       writer.writeSized(Array(searchPath.utf8))
     }
+    if isFromTool { writer.write(UInt8(4)) }
     return writer.bytes.withBytes { stableHash($0) }
   }
 
@@ -78,13 +81,15 @@ package struct SQLRequest: Equatable, Sendable {
         database = text.withBoundedMarks
       } else if name == "search_path", let text = value.string, text.utf8.count <= Self.searchPathBytesMax {
         searchPath = text.withBoundedMarks
+      } else if name == "authority", let text = value.string, text == "client" || text == "system" {
+        isFromTool = text == "system"
       } else if name == "parameters", value.text.first == UInt8(ascii: "[") {
         parameters = value.elements.map { $0.isNull ? .null : .json(Array($0.text)) }
       } else {
         throw Self.wrongShape
       }
     }
-    guard seen.contains("statement") else { throw Self.wrongShape }
+    guard seen.contains("statement"), !isFromTool || searchPath == nil else { throw Self.wrongShape }
   }
 
   /// Converts the message `ExecuteRequest`.
@@ -108,6 +113,6 @@ package struct SQLRequest: Equatable, Sendable {
   private static let wrongShape = Problem(
     .invalidArgument,
     "The body must be an object with the string `statement`, and optionally the array `parameters`, the string `database`, "
-      + "and the string `search_path` of at most \(searchPathBytesMax) bytes."
+      + "and either the string `search_path` of at most \(searchPathBytesMax) bytes, or `authority` with `client` or `system`."
   )
 }

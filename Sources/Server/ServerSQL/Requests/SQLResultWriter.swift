@@ -52,7 +52,8 @@ final class SQLResultWriter {
     var session: Session?
     do {
       let opened = try Session(
-        engine: engine, host: fiber, client: writer, authority: .client(user), database: request.database,
+        engine: engine, host: fiber, client: writer, authority: request.isFromTool ? .system(as: user) : .client(user),
+        database: request.database,
         parameters: parameters, processID: processID, credential: credential, ignoredInDatabase: ignored)
       session = opened
       writer.timer = opened.state.timer

@@ -57,11 +57,11 @@ export async function request(method, path, options) {
 export const get = (path, options) => request("GET", path, options);
 
 /**
- * Runs one of the console's own statements, and returns its rows as objects. With the database's search path, another
- * role's functions and operators could run with the user's rights.
+ * Runs one of the console's own statements, and returns its rows as objects. Under the system authority, no other
+ * role's code runs with the user's rights, and the search path is `pg_catalog`.
  */
 export async function query(statement, parameters = [], database = undefined) {
-  const body = { statement, parameters, database, search_path: "pg_catalog" };
+  const body = { statement, parameters, database, authority: "system" };
   const { columns, rows } = await request("POST", "/v1/sql", { body });
   return rows.map((row) => Object.fromEntries(columns.map(({ name }, index) => [name, row[index]])));
 }
