@@ -18,7 +18,7 @@ package struct Definitions: DefinitionCommands {
   private func run(_ definition: Syntax.Definition, with editor: SchemaEditor) throws -> CommandTag {
     let tag = try editor.run(definition)
     let isDrop = if case .drop = definition { true } else { false }
-    try ExpiryEditor(editor).reconcileIndexes(announces: isDrop)
+    try ExpiryEditor(editor).finishStatement(announces: isDrop)
     return tag
   }
 
@@ -32,8 +32,8 @@ package struct Definitions: DefinitionCommands {
 
   package func run(_ change: Syntax.AccessChange, _ session: SessionState) throws {
     try change.run(session)
-    // DROP OWNED can take an index with it.
-    try ExpiryEditor(SchemaEditor(session)).reconcileIndexes(announces: true)
+    // DROP OWNED can take an index with it, and REASSIGN OWNED can pause expiry.
+    try ExpiryEditor(SchemaEditor(session)).finishStatement(announces: true)
   }
 
   package func analyze(_ targets: [Syntax.MaintenanceTarget], _ session: SessionState) throws {

@@ -62,6 +62,14 @@ extension Cluster {
     }
   }
 
+  /// Returns the qualified names of the tables that have an expiry column.
+  func expiringTables(in database: String) throws(CommandError) -> [String] {
+    struct Row: Decodable { var name: String }
+    let statement =
+      "SELECT oid::regclass::text AS name FROM pg_catalog.pg_class WHERE reloptions::text LIKE '%expiry\\_column=%' ORDER BY 1"
+    return try query(Row.self, statement, in: database).map(\.name)
+  }
+
   /// Returns all roles, sorted by name.
   func roles() throws(CommandError) -> [RoleInfo] {
     try query(

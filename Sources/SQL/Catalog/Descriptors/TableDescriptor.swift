@@ -34,11 +34,12 @@ package struct TableDescriptor: Codable, Sendable {
     var materialized: MaterializedQuery?
     var ofType: OID?
     var expiryColumn: UInt16?
+    var isExpiryPaused: Bool?
     var temporaryGrants: AccessList?
 
     private enum CodingKeys: CodingKey {
       case partitionKey, partitionOf, parents, children, publications, typedStorage, sharding
-      case temporaryGrants, expiryColumn
+      case temporaryGrants, expiryColumn, isExpiryPaused
       case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
@@ -161,6 +162,12 @@ package struct TableDescriptor: Codable, Sendable {
   package var expiryColumn: UInt16? {
     get { fields.value.expiryColumn }
     set { fields.value.expiryColumn = newValue }
+  }
+  /// Whether the table has lost its `expiryColumn` through a change of owners, and nobody has set or reset that since. It is
+  /// recorded from cluster version 4.
+  package var isExpiryPaused: Bool {
+    get { fields.value.isExpiryPaused == true }
+    set { fields.value.isExpiryPaused = newValue ? true : nil }
   }
   /// Set for a materialized view.
   package var materialized: MaterializedQuery? {

@@ -163,7 +163,7 @@ final class CatalogObject: Sendable {
       for membership in table.publications { groups.append(.dependents(of: membership.publication)) }
       if table.conversion != nil { groups.append(.convertedTables) }
       if !table.rowSecurity.isUnused { groups.append(.securedTables) }
-      if table.expiryColumn != nil { groups.append(.tablesWithExpiry) }
+      if table.expiryColumn != nil || table.isExpiryPaused { groups.append(.tablesWithExpiry) }
     default: break
     }
     return groups

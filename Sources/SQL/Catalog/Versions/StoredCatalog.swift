@@ -143,7 +143,7 @@ package final class StoredCatalog: Sendable {
   package var routines: [RoutineDescriptor] { index.members(of: .routines).compactMap { $0.routine } }
   /// The tables that have ever had a policy or a setting of row-level security.
   package var securedTables: [TableDescriptor] { index.members(of: .securedTables).compactMap { $0.table } }
-  /// The tables that name an expiry column.
+  /// The tables that name an expiry column, or whose expiry is paused.
   package var tablesWithExpiry: [TableDescriptor] { index.members(of: .tablesWithExpiry).compactMap { $0.table } }
   /// The tables whose named storage has been replaced.
   package var convertedTables: [TableDescriptor] { index.members(of: .convertedTables).compactMap(\.table) }

@@ -351,6 +351,7 @@ struct SchemaEditor {
   func save(_ entry: CatalogEntry) throws {
     try UpgradeGate(statement)?.check(entry)
     try RoleLocks(access, transaction).lock(newOwnerOf: entry, in: transaction.stored)
+    transaction.changes.expiry.noteOwner(of: entry, in: transaction.stored)
     switch entry {
     case .table(let table):
       precondition(!table.isImplicit && table.fitsStorage, "a table is adopted or rewritten before it is saved")

@@ -7,7 +7,8 @@ import FSTables
 /// The storage parameter `expiry_column`, and the indexes through which expired rows are found (Docs/Decisions/0220).
 ///
 /// Many statements can take such an index away or make a new table need one: DROP INDEX, DROP COLUMN, ATTACH PARTITION and others.
-/// None of them knows about expiry. Instead, every schema change ends with `reconcileIndexes` for the tables that it has written.
+/// None of them knows about expiry. Instead, every schema change ends with `finishStatement` for the objects that it has written.
+/// The same holds for the statements that change an owner.
 struct ExpiryEditor {
   static let parameter = "expiry_column"
 
@@ -26,7 +27,7 @@ struct ExpiryEditor {
   /// Applies the SET and RESET clauses of a statement. Throws 22023, 42703, 42804, 42809, 0A000 or 55000.
   func alter(_ name: Syntax.Name, _ changes: [Syntax.HintChange]) throws {
     guard let last = Self.mentions(in: changes).last, case .table(let found)? = try editor.lockRelation(name),
-      last.value != nil || found.expiryColumn != nil
+      last.value != nil || found.expiryColumn != nil || found.isExpiryPaused
     else { return }
     for case .parameters(let list) in changes where list.count(where: { $0.name == last.name && $0.value != nil }) > 1 {
       throw SQLError.invalidParameter("parameter \"\(last.name)\" specified more than once")
@@ -35,22 +36,62 @@ struct ExpiryEditor {
     guard !found.oid.isTemporary else { throw SQLError.unsupported("the expiry of rows in a temporary table") }
     guard let table = try editor.lockTable(name) else { return }
     let column = try last.value.map { table.columns[try table.position(of: Syntax.Name(name: $0))].id }
-    guard column != table.expiryColumn else { return }
+    guard column != table.expiryColumn || table.isExpiryPaused else { return }
     try editor.transaction.triggers.checkHasNoEvents(.table(table), command: "ALTER TABLE")
     try setColumn(column, of: table.oid)
   }
 
   /// The descriptors of the partitions are written too, because a deletion locks only that of its own partition.
-  func setColumn(_ column: UInt16?, of oid: OID) throws {
-    try editor.updateTable(oid) { $0.expiryColumn = column }
+  func setColumn(_ column: UInt16?, of oid: OID, isPaused: Bool = false) throws {
+    try editor.updateTable(oid) { table in
+      table.expiryColumn = column
+      table.isExpiryPaused = isPaused
+    }
     try PartitionEditor(editor).fenceWriters(below: oid)
+  }
+
+  /// Must end every statement that changes the catalog. `announces` asks for a notice about each new index.
+  func finishStatement(announces: Bool) throws {
+    try pauseAfterChangesOfOwners()
+    try reconcileIndexes(announces: announces)
+  }
+
+  // MARK: - Owners
+
+  /// Ownership is not consent (Docs/Decisions/0256). Expiry runs a table's code as the table's owner, and trusts a function because
+  /// of that function's owner. So it stops if any code that it may reach now has an owner whom the former one cannot become.
+  private func pauseAfterChangesOfOwners() throws {
+    guard let changes = editor.session.currentTransaction?.definitions.changes, !changes.expiry.formerOwners.isEmpty
+    else { return }
+    let changed = exchange(&changes.expiry.formerOwners, with: [])
+    try editor.refresh()
+    let catalog = editor.names.catalog
+    let expiring = catalog.stored.tablesWithExpiry.filter { $0.expiryColumn != nil }
+    guard !expiring.isEmpty else { return }
+    let policy = try editor.access.currentPolicy()
+    let raised: [OID] = changed.compactMap { oid, former in
+      catalog.stored.ownerOfCode(oid).flatMap { Principal(former, in: policy).canSetRole($0) ? nil : oid }
+    }
+    for table in expiring where !raised.isEmpty {
+      let reached = catalog.objects(reachedByDeletingFrom: table.oid)
+      editor.statement.charge(work: 64 * reached.count)
+      let ancestors: [OID] = catalog.stored.ancestors(of: table).map { $0.oid }
+      guard raised.contains(where: { reached.contains($0) || ancestors.contains($0) }) else { continue }
+      try setColumn(nil, of: table.oid, isPaused: editor.node.isFinalized(at: .fourth))
+      try editor.refresh()
+      let column = table.expiryColumn.map { Quoting.identifier(table.column($0).name) } ?? ""
+      editor.notices.add(
+        "the expiry of rows in table \"\(table.name)\" is paused, because the table or code that its deletions run has an owner "
+          + "with more rights; review that code, and then set \(Self.parameter) to \(column) again",
+        SQLState("01000"), severity: .warning)
+    }
   }
 
   // MARK: - Indexes
 
   /// Gives each table that the statement has changed an index for each of its expiry columns, and drops the added indexes that it no
-  /// longer needs. `announces` asks for a notice about each new index.
-  func reconcileIndexes(announces: Bool) throws {
+  /// longer needs.
+  private func reconcileIndexes(announces: Bool) throws {
     guard let changes = editor.session.currentTransaction?.definitions.changes, !changes.expiry.uncheckedTables.isEmpty
     else { return }
     try editor.refresh()

@@ -25,7 +25,7 @@ package struct ExpiryPoll {
   private static let catalogTime = Nanoseconds.seconds(15)
 
   package init(engine: SQLEngine, host: any SessionHost) {
-    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session = SessionState(engine: engine, host: host, authority: .system)
   }
 
   /// Continues from the `known` progress, and skips the `busy` targets. Throws if the list of databases cannot be read.
@@ -47,6 +47,12 @@ package struct ExpiryPoll {
         continue
       }
       result.workTime = result.workTime + (node.host.now - start)
+      for table in catalog.tablesWithExpiry where table.isExpiryPaused {
+        // No column has the id 0.
+        let target = ExpiryTarget(database: database, table: table.oid, column: 0)
+        let name = RelationName(table.name, schema: catalog.schemaName(table.schema) ?? "", in: database).text
+        result.progress[target] = ExpiryProgress(pausedTable: name)
+      }
       for table in catalog.expiringLeaves {
         let name = RelationName(table.name, schema: catalog.schemaName(table.schema) ?? "", in: database).text
         let role = deletingRole(of: table, in: catalog, &policy)

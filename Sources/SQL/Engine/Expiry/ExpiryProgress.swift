@@ -24,7 +24,7 @@ package struct ExpiryTarget: Hashable, Sendable {
 /// of transactions.
 package struct ExpiryProgress: Sendable {
   package struct Failure: Sendable {
-    /// The latest SQLSTATE. The message is not kept, because it can contain the values of rows.
+    /// The latest SQLSTATE, or `paused`. The message is not kept, because it can contain the values of rows.
     package var code: String
     fileprivate let firstAt: Instant
     fileprivate var lastAt: Instant
@@ -62,6 +62,12 @@ package struct ExpiryProgress: Sendable {
     self.name = name
     self.role = role
     self.indexStorage = indexStorage
+  }
+
+  /// Creates the state of a table whose expiry a change of owners has paused. It is only reported.
+  init(pausedTable name: String) {
+    self.init(name: name, role: "", indexStorage: "")
+    failure = Failure(code: "paused", firstAt: .zero, lastAt: .zero + Self.retryTime)
   }
 
   var isAtStart: Bool { position == nil }

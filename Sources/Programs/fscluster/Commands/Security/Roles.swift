@@ -63,7 +63,14 @@ struct DropRole: ParsableCommand {
     }
     if let reassignTo {
       for database in try cluster.databases() {
+        let expiring = try cluster.expiringTables(in: database)
         for statement in AccessStatement.release(name, to: reassignTo) { try cluster.execute(statement, in: database) }
+        let remaining = try expiring.isEmpty ? [] : cluster.expiringTables(in: database)
+        for table in expiring where !remaining.contains(table) {
+          Console.note(
+            "fscluster: warning: the rows of \(Pretty.printable(table)) in database \(Pretty.printable(database)) no longer expire. Review the "
+              + "code that \(Pretty.printable(name.text)) has owned, and then set the table's expiry_column again.")
+        }
       }
     }
     try cluster.execute(AccessStatement.drop(name))
