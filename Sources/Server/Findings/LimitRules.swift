@@ -136,6 +136,8 @@ struct LimitRules {
         "sessions of the row API in one lane",
         "End the transaction for which they wait, which `fscluster transactions` lists, or make the table's triggers faster."
       )
+    case "scans":
+      ("scans in one lane", "Run fewer scans and lookups at once, or make the policies of their tables faster.")
     case "leases": ("leases", "Revoke unused ones. GET /v1/leases?all=true lists them.")
     case "lease-deletions":
       (

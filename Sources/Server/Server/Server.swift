@@ -389,6 +389,7 @@ package final class Server {
     health.checkOtherLanes(at: now)
     clients.sql.releaseIdleWorkers()
     clients.access.refreshRoles(at: now)
+    clients.admission.noteSecond()
     sql.sessions.releaseUnused(at: now)
     if phase != .opening {
       clients.access.auditor.tick(

@@ -185,6 +185,35 @@ class Sessions(PoolCase):
         self.check_contained("Role greedy has reached its share of 192 SQL statements")
 
 
+class ManyConnections(PoolCase):
+    settings = {"FILESTORED_CONNECTIONS": "64"}
+
+    def send(self, count, path):
+        """Has the greedy role send one request on each of some new connections, and returns those."""
+        opened = [frames.Connection(self.cluster.ports[0], f"{self.cluster.path}/ca/nodes.pem", self.tokens["greedy"]) for _ in range(count)]
+        for connection in opened:
+            self.addCleanup(connection.close)
+            connection.send(connection.headers(1, "GET", path, PATIENT.items()))
+        return opened
+
+    def test_scans(self):
+        self.admin.execute("select pg_advisory_lock(1)")
+        self.greedy.execute("""alter table hoard enable row level security, force row level security;
+            create function wait() returns bool language plpgsql as 'begin perform pg_advisory_xact_lock_shared(1); return true; end';
+            create policy slow on hoard using (wait())""")
+        self.send(40, "/v1/tables/hoard/rows")
+        self.cluster.wait(lambda: len(self.succeed("admin", "GET", "/v1/diagnostics").json["lock_waits"]) >= 32, "the scans run")
+        self.succeed("modest", "GET", "/v1/tables/little/rows")
+        self.check_contained("Role greedy has reached its share of 32 scans")
+
+    def test_a_lockout_frees_the_connections_of_a_full_node(self):
+        for _ in range(64):
+            self.send(1, "/v1/tables")[0].read_until(frames.HEADERS)
+        self.assertEqual(self.call("modest", "GET", "/v1/tables").code, "overloaded")
+        self.admin.execute("alter role greedy nologin")
+        self.cluster.wait(lambda: self.cluster.call("GET", "/v1/tables", token=self.tokens["modest"]).status == 200, "another role connects")
+
+
 class Changes(PoolCase):
     def test_feeds(self):
         accepted = self.open_streams("greedy", ["/v1/changes?table=hoard"] * 130)
@@ -222,16 +251,16 @@ class Changes(PoolCase):
 
 class Workers(PoolCase):
     def test_workers_for_expiry(self):
-        tables = [f"t{number}" for number in range(8)]
+        tables = [f"t{number}" for number in range(4)]
         definition = "(k int primary key, ends timestamptz) with (expiry_column = 'ends')"
         for table in tables:
             self.greedy.execute(f"create table {table} {definition}")
         self.modest.execute(f"create table sessions {definition}")
         self.stall_deletes(*tables)
         self.greedy.execute("; ".join(f"insert into {table} values (1, now())" for table in tables))
-        self.cluster.wait(lambda: self.value("select last_value from stalls") >= 3, "the triggers run")
+        # The first attempt for a table is cancelled after 5 s, and the second after 60 s.
+        self.cluster.wait(lambda: self.value("select last_value from stalls") >= 7, "the second attempts run")
         self.modest.execute("insert into sessions values (1, now())")
-        # A trigger is cancelled after 60 s.
         self.cluster.wait(lambda: self.value("select count(*) from sessions") == 0, "the other role's row expires", 40)
         self.check_contained("Role greedy has reached its share of 3 workers for expiry")
 

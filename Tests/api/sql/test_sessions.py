@@ -149,10 +149,10 @@ class ReservedCapacity(Case):
              "-H", "content-type: application/json", "-H", "fs-timeout-ms: 120000", cluster.url(2, "/v1/sql")], stdout=subprocess.DEVNULL)
         self.addCleanup(load.wait)
         self.addCleanup(load.kill)
-        cluster.wait(lambda: cluster.metric(2, "filestore_sql_sessions") >= 256, "the statements run", 100)
+        cluster.wait(lambda: cluster.metric(2, "filestore_sql_sessions") >= 192, "the statements run", 100)
         self.assertEqual(cluster.call("POST", "/v1/sql", {"statement": "select 1"}, node=2, token=token).status, 429)
         self.fscluster(2, "users", "alter", "sleeper", "--no-login")
-        self.assertGreaterEqual(cluster.metric(2, "filestore_sql_sessions"), 256)
+        self.assertGreaterEqual(cluster.metric(2, "filestore_sql_sessions"), 192)
 
 
 class TerminatedStatements(Case):

@@ -44,6 +44,7 @@ final class RequestAuthorizer {
   @inline(never)
   func admit(_ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) -> Bool {
     connection.isAuthenticated = true
+    connection.firstUser = identities.user(view, connection)
     if availability.isDraining { session.drain() }
     if connection.isInReserve, connections.reachedConnectionLimit != nil, connections.reserve.admitsOperatorRequest,
       ConnectionReserve.serves(view, isSuperuser: identities.isSuperuser(view, connection))

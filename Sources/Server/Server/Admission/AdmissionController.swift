@@ -28,6 +28,8 @@ package final class AdmissionController {
     var requests = 0
     var requestBytes = 0
     var runningScans = 0
+    /// The role of the latest scan. The connection's scans count against its share.
+    var scanClaimant = Claimant("fs_unknown", .ordinary)
     var bufferedBytes = 0
     var isSocketFull = false
   }
@@ -58,7 +60,11 @@ package final class AdmissionController {
   private var requests = 0
   private var requestBytes = 0
   private var reads = 0
-  private var runningScans = 0
+  /// The running scans, and the claimant and the starting `second` of each, with the index of `tickets`.
+  private var scans: FairPool
+  private var scanClaims: ContiguousArray<(claimant: Claimant, second: Int)?> = []
+  /// Counts the calls of `noteSecond`.
+  private var second = 0
   private var largeReadBytes = 0
   /// Bytes of responses that clients have not read yet.
   private(set) var bufferedBytes = 0
@@ -76,12 +82,22 @@ package final class AdmissionController {
     self.limits = limits
     self.connectionsMax = connectionsMax
     bufferedBytesMax = limits.bufferedBytesMax
+    // A role that is alone can run twice `scansMax`.
+    scans = FairPool(PoolLimit("scans", unit: "scans in this lane", shared: 8 * limits.scansMax / 3))
   }
 
   /// While the process is near its memory budget, large requests run one at a time and fewer responses are buffered.
   var isMemoryLow = false {
     didSet { bufferedBytesMax = limits.bufferedBytesMax / (isMemoryLow ? 4 : 1) }
   }
+
+  /// Names the role that holds the most scans, if some wait while another has been running for seconds.
+  var scanUsage: [LimitUsage] {
+    !scanQueue.isEmpty && scanClaims.contains { second - ($0?.second ?? second) >= 2 } ? scans.shareUsage : []
+  }
+
+  /// Call it once a second.
+  func noteSecond() { second += 1 }
 
   /// The number of requests that wait in a queue.
   var queuedCount: Int { scanQueue.count + largeReadQueue.count }
@@ -101,6 +117,9 @@ package final class AdmissionController {
     bufferedBytes += bytes - accounts[slot].bufferedBytes
     (accounts[slot].bufferedBytes, accounts[slot].isSocketFull) = (bytes, isSocketFull)
   }
+
+  /// Names the role for which a connection is about to submit a scan or a lookup.
+  func setScanClaimant(_ claimant: Claimant, slot: Int) { accounts[slot].scanClaimant = claimant }
 
   /// Ends accounting for a connection and returns its queued requests, which will never run.
   func close(slot: Int) -> [RequestID] {
@@ -162,6 +181,7 @@ package final class AdmissionController {
     while tickets.count <= index {
       tickets.append(nil)
       savedReads.append(nil)
+      scanClaims.append(nil)
     }
     tickets[index] = Ticket(
       slot: slot, generation: accounts[slot].generation, requestBytes: bytes, isRead: kind.isRead,
@@ -263,17 +283,20 @@ package final class AdmissionController {
   }
 
   private func canStartScan(slot: Int) -> Bool {
-    runningScans < (accounts[slot].runningScans == 0 ? 2 : 1) * limits.scansMax && canBuffer(slot: slot)
+    guard canBuffer(slot: slot) else { return false }
+    // A scan can wait or run for long, so the connections of one role must not take all places.
+    return accounts[slot].runningScans == 0 ? scans.allows(accounts[slot].scanClaimant) : scans.count < limits.scansMax
   }
 
   private func startScan(_ id: RequestID) -> Request {
     guard let ticket = tickets[id.slot], var read = savedReads[id.slot] else {
       preconditionFailure("a scan has a ticket")
     }
-    runningScans += 1
+    scans.add(1, for: accounts[ticket.slot].scanClaimant)
+    scanClaims[id.slot] = (accounts[ticket.slot].scanClaimant, second)
     accounts[ticket.slot].runningScans += 1
     let pageBytes = limits.scanPageBytes
-    read.responseBytesMax = max(pageBytes.lowerBound, pageBytes.upperBound / (runningScans + scanQueue.count))
+    read.responseBytesMax = max(pageBytes.lowerBound, pageBytes.upperBound / (scans.count + scanQueue.count))
     tickets[id.slot]?.state = .runningScan
     savedReads[id.slot] = read
     return read
@@ -284,7 +307,7 @@ package final class AdmissionController {
     switch ticket.state {
     case .queued, .running: break
     case .runningScan:
-      runningScans -= 1
+      if let claim = scanClaims[id.slot].take() { scans.release(for: claim.claimant) }
       if isOpen(ticket) { accounts[ticket.slot].runningScans -= 1 }
     case .runningLargeRead: largeReadBytes -= savedReads[id.slot]?.responseBytesMax ?? 0
     }

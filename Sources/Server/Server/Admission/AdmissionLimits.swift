@@ -27,7 +27,7 @@ package struct AdmissionLimits: Sendable {
   package var firstAttemptBytes = 2 << 20
   /// Large reads start while the responses reserved for those already running total less than this.
   package var largeReadWindowBytes = 2 << 20
-  /// Scans and lookups that run at once. As many again may run for connections that have no other one running.
+  /// Scans and lookups that run at once. Further ones may run for connections that have no other one running, within their role's share.
   package var scansMax = 16
   /// The response size of a scan page: the upper bound, divided by the number of scans, but at least the lower bound.
   package var scanPageBytes = (256 << 10)...(4 << 20)

@@ -77,7 +77,7 @@ package final class Clients {
         requiresTLS: parts.context != nil))
     submitter = RequestSubmitter(
       inbox: parts.inbox, clock: clock, connections: connections, admission: admission, scheduler: scheduler,
-      tracing: parts.tracing, replies: replies, sql: sql)
+      tracing: parts.tracing, replies: replies, sql: sql, identities: identities)
 
     let names = NameService(
       node: parts.node, clock: clock, translator: parts.sql.names, lanes: lanes, connections: connections,
@@ -442,6 +442,7 @@ package final class Clients {
       return
     }
     guard connection.postgreSQL == nil else { return }
+    if connections.reachedConnectionLimit != nil, isLockedOut(connection) { return connections.end(connection) }
     for watch in connection.watches.values { watch.removeIfEnded() }
     if let session = connection.transport.session, session.openStreams > 0 {
       http.checkStreams(connection, session)
@@ -449,6 +450,14 @@ package final class Clients {
       connection.transport.session?.closeIdle()
       connections.markDirty(connection)
     }
+  }
+
+  /// Returns whether the role that has opened an HTTP connection may no longer log in.
+  private func isLockedOut(_ connection: Connection) -> Bool {
+    guard let user = connection.firstUser, access.lease.isStored, access.lease.isValid(at: now) else {
+      return false
+    }
+    return access.lease.policy.role(named: user)?.canLogIn == false
   }
 
   /// Returns whether buffered responses have been blocked by flow control for too long. Sends in flight and row streams

@@ -18,6 +18,8 @@ package final class Connection {
   package var isAuthenticated = false
   /// Whether the connection is authenticated and counts as a client's, so that its requests need no further check.
   package var isAdmitted = false
+  /// The user of the HTTP request with which the connection was admitted.
+  var firstUser: String?
   var isInReserve = false
   package var lastReceived: Instant
   /// A client's input that waits for its turn; empty at the end of the stream. It is in the socket's receive buffer, so

@@ -65,7 +65,7 @@ final class DiagnosticReporter {
     let others = lanes.otherConnections
     return sql.workload(
       laneUsage: clients.http.feeds.pool.usage + clients.http.watches.pool.usage + clients.keyWatches.hub.usage
-        + clients.sql.usage,
+        + clients.sql.usage + clients.admission.scanUsage,
       processUsage: [
         LimitUsage("connections", connections.clientCount + others.count, of: limits.connectionsMax),
         LimitUsage("connection-memory", connections.clientBytes + others.bytes, of: limits.connectionBytesMax),

@@ -15,10 +15,12 @@ final class RequestSubmitter {
   private let tracing: Tracing?
   private let replies: ReplyWriter
   private let sql: any SQLHandlers
+  private let identities: CredentialChecker
 
   init(
     inbox: Inbox, clock: TurnClock, connections: ConnectionTable, admission: AdmissionController,
-    scheduler: InputScheduler, tracing: Tracing?, replies: ReplyWriter, sql: any SQLHandlers
+    scheduler: InputScheduler, tracing: Tracing?, replies: ReplyWriter, sql: any SQLHandlers,
+    identities: CredentialChecker
   ) {
     self.inbox = inbox
     self.clock = clock
@@ -28,6 +30,7 @@ final class RequestSubmitter {
     self.tracing = tracing
     self.replies = replies
     self.sql = sql
+    self.identities = identities
   }
 
   private var now: Instant { clock.now }
@@ -49,6 +52,7 @@ final class RequestSubmitter {
     case .shed(let reason): return replies.shed(reason, handle, session)
     }
     let trace = tracing?.sample(operation, session.request(handle), receivedAt: startedAt, now: now)
+    if kind == .scan, let view = session.request(handle) { noteScan(view, connection) }
     session.dropBody(handle)
     let id = connections.pending.insert(
       PendingRequest(
@@ -62,6 +66,11 @@ final class RequestSubmitter {
       !isTakenBySQL(request, isAdministrator: connection.cachedToken.isAdministrator)
     else { return }
     inbox.put(.requested(request))
+  }
+
+  /// Makes the connection's scans count against the role of this request. Call it before a scan is passed to the node.
+  @inline(never) func noteScan(_ view: RequestView, _ connection: Connection) {
+    admission.setScanClaimant(identities.claimant(view, connection), slot: connection.slot)
   }
 
   /// Offers a request that may be for a table of SQL as a direct call (Docs/Decisions/0096).

@@ -71,6 +71,7 @@ final class ScanHandler {
       rule == .tables
         ? access.scope(for: read, of: identities.caller(view, connection), in: stream.scope, at: now) : stream.scope)
     let kind = RequestKind(read)
+    submitter.noteScan(view, connection)
     let id = connections.pending.insert(
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: true, stream: handle,
