@@ -12,12 +12,16 @@ import FSTables
 /// It must be called by one fiber with a stack of `SQLLimits.stackBytes`. It keeps what it has derived from a table's definition
 /// and from a user's privileges for later calls (Docs/Decisions/0096).
 package final class TableService {
+  /// The database to which a user has last been allowed to connect without an audit record, and the user's settings there.
+  private struct Admission {
+    let database: DatabaseDescriptor
+    let defaults: CallerSettings.Defaults
+  }
+
   private let session: SessionState
   private let tables = RowTables()
-  /// The session's `settingsVersion` when its settings were last reset.
-  private var standardSettingsVersion = 0
-  /// The database to which each user has last been allowed to connect without an audit record.
-  private let databases = UserCache<DatabaseDescriptor>()
+  private let settings: CallerSettings
+  private let admissions = UserCache<Admission>()
 
   /// Parsing this many bytes of a request is one unit of work (`WorkCounter`).
   private static let bytesPerWork = 2
@@ -26,6 +30,7 @@ package final class TableService {
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, authority: .system)
     session.nested.host = .withoutClient
+    settings = CallerSettings(session)
   }
 
   /// Returns the final reply. Errors are replies too.
@@ -46,7 +51,8 @@ package final class TableService {
   private func reply(to request: SQLTableRequest, leaderLane: inout LaneID?) -> Reply {
     guard let authority = Self.authority(of: request) else { return Reply(.unknownCaller) }
     session.identity.begin(authority)
-    resetSettings()
+    // A column's default may have changed the settings during another user's call, and tables may have been compiled with them.
+    if settings.reset() { tables.removeAll() }
     session.sequences.forgetLatest()
     session.seededRandom = nil
     session.node.startStatementTimer(timeout: request.timeout)
@@ -65,7 +71,11 @@ package final class TableService {
       let call = try RowCall(request, session, tables)
       startedCall = call
       session.identity.database = call.database
-      try authorizeConnection(call)
+      let defaults = try admit(call)
+      if settings.install(Self.usesCallerSettings(request.operation) ? defaults : settings.standard) {
+        tables.removeAll()
+      }
+      settings.limitCall(within: request.timeout)
       if request.wasRejected { call.noteRejection() }
       if request.isDirect { leaderLane = try CallRouter(call).check() }
       do { return try reply(to: call) } catch is NoSQLTable {}
@@ -94,22 +104,29 @@ package final class TableService {
     }
   }
 
-  /// A column's default may have changed the settings during another user's call, and tables may have been compiled with them.
-  private func resetSettings() {
-    guard session.settings.version != standardSettingsVersion else { return }
-    session.settings.values = (session.settings.initial, session.settings.initial)
-    standardSettingsVersion = session.settings.version
-    tables.removeAll()
+  /// The statements for a table's definition are the server's own text, and the calls about leases run no code for the caller.
+  private static func usesCallerSettings(_ operation: Operation) -> Bool {
+    switch operation {
+    case .listTables, .describeTable, .createTable, .alterTable, .dropTable, .clientLease: false
+    default: true
+    }
   }
 
-  /// A call may learn nothing about the database that it names without CONNECT, not even which tables exist.
-  private func authorizeConnection(_ call: RowCall) throws {
-    guard databases.value(for: session.identity.loginUser, in: call.policy) != call.database else { return }
+  /// Returns the user's settings. A call may learn nothing about the database that it names without CONNECT, not even which tables
+  /// exist.
+  private func admit(_ call: RowCall) throws -> CallerSettings.Defaults {
+    let user = session.identity.loginUser
+    if let known = admissions.value(for: user, in: call.policy), known.database == call.database {
+      return known.defaults
+    }
     let connection = TableGate.connection(to: call.database)
     guard session.access.unauditedPrivileges(on: connection.object, in: call.policy).contains(.connect) else {
-      return try session.access.authorize([connection])
+      try session.access.authorize([connection])
+      return try settings.defaults(under: call.policy)
     }
-    databases.set(call.database, for: session.identity.loginUser, in: call.policy)
+    let defaults = try settings.defaults(under: call.policy)
+    admissions.set(Admission(database: call.database, defaults: defaults), for: user, in: call.policy)
+    return defaults
   }
 
   private func reply(to call: RowCall) throws -> Reply {

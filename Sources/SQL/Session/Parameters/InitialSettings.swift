@@ -27,20 +27,28 @@ package struct InitialSettings {
     let isSystem = access.identity.authority.kind == .system
     for (name, value) in node { try set(name, to: value, source: "configuration file") }
     let identity = access.identity
-    for (name, value, source) in Self.defaults(of: identity.loginUser, in: identity.database.oid, try access.policy()) {
-      if source == "database", isSystem || ignoredInDatabase.contains(name.asciiLowercased) { continue }
-      do { try set(name, to: value, source: source) } catch let error as SQLError
-        where ["0A", "22", "42", "54", "55"].contains(String(error.state.code.prefix(2)))
-      {
-        notices.add(error.message, error.state, severity: .warning)
-      }
-    }
+    let stored = Self.defaults(of: identity.loginUser, in: identity.database.oid, try access.policy())
+    try apply(
+      stored: stored.filter { name, _, source in
+        source != "database" || !isSystem && !ignoredInDatabase.contains(name.asciiLowercased)
+      })
     for (name, value) in client {
       try access.checkCanSet(name)
       try set(name, to: value, source: "client")
     }
     if isSystem { try set("search_path", to: "pg_catalog", source: "override") }
     settings.values = (settings.initial, settings.initial)
+  }
+
+  /// Adds stored defaults to the settings that RESET restores.
+  func apply(stored: [(name: String, value: String, source: String)]) throws {
+    for (name, value, source) in stored {
+      do { try set(name, to: value, source: source) } catch let error as SQLError
+        where ["0A", "22", "42", "54", "55"].contains(String(error.state.code.prefix(2)))
+      {
+        notices.add(error.message, error.state, severity: .warning)
+      }
+    }
   }
 
   /// Returns the stored defaults of a role in a database, in ascending precedence. Sources are named as in `pg_settings`.
