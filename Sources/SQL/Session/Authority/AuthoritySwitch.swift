@@ -10,7 +10,9 @@ package final class AuthoritySwitch {
   /// The settings of an owner, and what they were computed from.
   private struct OwnerSettings {
     let owner: String
+    let database: OID
     let schemas: [String]
+    let keepsCallers: Bool
     let policyVersion: [UInt8]?
     let caller: Settings
     let settings: Settings
@@ -62,8 +64,10 @@ package final class AuthoritySwitch {
   // MARK: - The borrowed authority
 
   /// Runs `body` as a role that is not present, with that role's default settings and none of the session's. The session must have
-  /// no transaction, before and afterwards.
-  package func borrow<Result>(_ role: String, _ body: () throws -> Result) throws -> Result {
+  /// no transaction, before and afterwards. `ignored` has the lower-case names of the parameters whose defaults do not apply.
+  package func borrow<Result>(_ role: String, ignoring ignored: [String] = [], _ body: () throws -> Result) throws
+    -> Result
+  {
     precondition(session.currentTransaction == nil, "a borrowed authority encloses whole transactions")
     let settings = session.settings
     let outer = (
@@ -78,7 +82,9 @@ package final class AuthoritySwitch {
       restore(outer.values)
     }
     identity.begin(.borrowed(role))
-    settings.initial = try Self.borrowedSettings.reduce(defaults(of: role)) { try $0.setting($1.0, to: $1.1) }
+    settings.initial = try Self.borrowedSettings.reduce(defaults(of: role, ignoring: ignored)) {
+      try $0.setting($1.0, to: $1.1)
+    }
     settings.sources = [:]
     restore((settings.initial, settings.initial))
     access.checksSearchPath = true
@@ -98,14 +104,16 @@ package final class AuthoritySwitch {
 
   /// The owner of the database must not choose what names mean for a role that it cannot become. It could do so with the
   /// database's search path, and also with the standard one, because it can create the schema `$user`.
-  private func defaults(of role: String) throws -> Settings {
+  private func defaults(of role: String, ignoring ignored: [String] = []) throws -> Settings {
     let policy = try access.policy()
     let database = session.workingDatabase
     let trustsDatabase = Principal(policy.owner(of: Securable(database)), in: policy).canSetRole(role)
     var settings = try trustsDatabase ? Settings() : Settings().setting("search_path", to: "pg_catalog, pg_temp")
     for (name, value, source) in InitialSettings.defaults(of: role, in: database.oid, policy) {
       let key = name.asciiLowercased
-      if key == "role" || key == "search_path" && source == "database" && !trustsDatabase { continue }
+      if key == "role" || ignored.contains(key) || key == "search_path" && source == "database" && !trustsDatabase {
+        continue
+      }
       session.charge(work: 64)
       if Settings.readsFile(key, for: value) { session.leaveLane() }
       // A stored value that is no longer valid is ignored, as it is for a client.
@@ -164,11 +172,8 @@ package final class AuthoritySwitch {
     }
     let owner = owners.actingTable(under: policy)?.owner
     let role = owner ?? table.owner
-    try asOwner(
-      role, trusting: owner == nil ? [] : named.authors,
-      with: hasSettings(acceptableTo: role, policy)
-        ? session.settings.current : settings(of: role, adding: named.schemas),
-      allowing: .nothing, body)
+    let settings = try settings(of: role, adding: named.schemas, keepsCallers: hasSettings(acceptableTo: role, policy))
+    try asOwner(role, trusting: owner == nil ? [] : named.authors, with: settings, allowing: .nothing, body)
   }
 
   /// Whether the settings come from a client that can become this role. Only foreign keys may have changed the role since.
@@ -197,16 +202,18 @@ package final class AuthoritySwitch {
     return try under(authority) { try acting(as: owner, body) }
   }
 
-  /// Returns an owner's default settings. The search path ends with `schemas` and then `pg_temp`.
-  private func settings(of owner: String, adding schemas: [String]) throws -> Settings {
+  /// Returns an owner's default settings, or with `keepsCallers` the current ones. The search path ends with `schemas` and then `pg_temp`.
+  private func settings(of owner: String, adding schemas: [String], keepsCallers: Bool = false) throws -> Settings {
     let caller = session.settings.current
     let version = try access.policy().version
-    if let last = lastOwnerSettings, last.caller === caller, last.owner == owner, last.schemas == schemas,
-      last.policyVersion == version
+    let database = session.workingDatabase.oid
+    if let last = lastOwnerSettings, last.caller === caller, last.owner == owner, last.database == database,
+      last.schemas == schemas,
+      last.keepsCallers == keepsCallers, last.policyVersion == version
     {
       return last.settings
     }
-    var settings = try defaults(of: owner).withUsers(of: caller)
+    var settings = try keepsCallers ? caller : defaults(of: owner).withUsers(of: caller)
     for name in Self.callerSettings {
       guard let value = try? caller.get(name).value, value != (try? settings.get(name).value) else { continue }
       if Settings.readsFile(name, for: value) { session.leaveLane() }
@@ -220,7 +227,8 @@ package final class AuthoritySwitch {
     settings = try settings.setting(
       "search_path", to: (path + [SchemaDescriptor.temporaryAlias]).map(Quoting.identifier).joined(separator: ", "))
     lastOwnerSettings = OwnerSettings(
-      owner: owner, schemas: schemas, policyVersion: version, caller: caller, settings: settings)
+      owner: owner, database: database, schemas: schemas, keepsCallers: keepsCallers, policyVersion: version,
+      caller: caller, settings: settings)
     return settings
   }
 }

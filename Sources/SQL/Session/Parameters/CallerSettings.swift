@@ -35,7 +35,7 @@ package final class CallerSettings {
   private static let knownMax = 16
   /// A node serves many calls without a session, and such a call must have the same result. So the row API itself defines the
   /// formats of values, the role and the kind of transaction. A transaction also outlasts the session's part in it.
-  private static let ignored = [
+  package static let ignored = [
     "bytea_output", "client_encoding", "datestyle", "extra_float_digits", "intervalstyle", "timezone", "role",
     "default_transaction_deferrable", "default_transaction_isolation", "default_transaction_read_only",
     "transaction_timeout", PostgresVersion.parameterName,

@@ -41,7 +41,8 @@ struct LeaseDeleter {
     var table: String?
     // Resolving a name may have opened a transaction, which has not begun.
     call.session.currentTransaction = nil
-    try call.session.authority.borrow(record.owner) {
+    // The keys and the claims were written with the row API's formats of values.
+    try call.session.authority.borrow(record.owner, ignoring: CallerSettings.ignored) {
       do {
         try inner.transaction { try delete(own, in: oid, exists: database != nil, inner, $0, at: &table) }
       } catch {
