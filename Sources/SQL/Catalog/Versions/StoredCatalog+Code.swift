@@ -24,8 +24,8 @@ extension CatalogEntry {
 extension CatalogSnapshot {
   /// Returns the objects whose code a deletion from a table may run, including that table and those to which it cascades.
   ///
-  /// The catalog has no dependencies for a quoted body. Each of its words therefore counts as the name of a relation or a routine in
-  /// any schema, so the result may have too many objects. A name that the body computes is missed.
+  /// The catalog has no dependencies for a quoted body. Each of its words therefore counts as the name of a relation, a routine or a type in
+  /// any schema, and every cast counts too. So the result may have too many objects. A name that the body computes is missed.
   package func objects(reachedByDeletingFrom table: OID) -> Set<OID> {
     var found: Set<OID> = []
     var waiting = [table]
@@ -48,7 +48,9 @@ extension CatalogSnapshot {
       guard case .routine(let routine) = object.entry, routine.bodyForm == .string else { continue }
       for name in Self.possibleNames(in: routine.source) {
         waiting += routines(named: name).map { $0.oid } + relations(named: name).map { $0.identity.oid }
+        waiting += types(named: name).map { $0.object }
       }
+      waiting += operatorsAndCasts.filter { $0.kind == .cast || routine.source.contains($0.name) }.map { $0.oid }
     }
     return found
   }
