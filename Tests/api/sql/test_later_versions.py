@@ -100,14 +100,19 @@ class LaterVersions(unittest.TestCase):
         self.sql.execute("""create role janitor; create table swept (k int primary key, v int); create index on swept (v);
             create function path_in_use() returns text language plpgsql as 'begin return current_setting(''search_path''); end';
             create materialized view paths as select path_in_use(); grant maintain on paths, swept to janitor""")
-        self.sql.execute("set role janitor; refresh materialized view paths; reindex table swept; reset role")
-        self.assertEqual(self.rows("table paths"), [("pg_catalog, pg_temp",)])
+        self.sql.execute("set role janitor; set search_path = public; refresh materialized view paths; reindex table swept; reset all; reset role")
+        self.assertEqual(self.rows("table paths"), [('"$user", public, pg_temp',)])
         self.sql.execute("set role janitor; create temp view shadow as select 1")
         self.assertRaises(errors.InsufficientPrivilege, self.sql.execute, "refresh materialized view paths")
         self.sql.execute("discard temp; refresh materialized view paths; reset role")
         self.sql.execute("""create function twice(int) returns int immutable language plpgsql as 'begin return 2 * $1; end';
-            create index on swept (twice(v)); set role janitor""")
-        self.assertRaises(errors.InsufficientPrivilege, self.sql.execute, "reindex table swept")
+            create function checked(k int) returns int immutable language plpgsql as $$
+            begin
+              assert (current_user, current_setting('search_path')) = ('admin'::name, '"$user", public, pg_temp'::text);
+              return twice(k);
+            end $$;
+            create index on swept (checked(v)); set search_path = "$user", public, pg_temp; insert into swept values (1, 1)""")
+        self.sql.execute("set role janitor; set search_path = pg_catalog; reindex table public.swept")
 
     def test_the_old_row_needs_the_privilege_to_read_it(self):
         self.sql.execute("""create role writer; create table guarded (k int primary key, secret int); insert into guarded values (1, 7);
