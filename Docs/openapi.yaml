@@ -937,6 +937,11 @@ paths:
                 parameters: {type: array, items: {}, description: "$1, $2 and so on."}
                 database: {type: string, default: filestore}
                 search_path: {type: string, maxLength: 4096, description: Replaces the default of the role and the database.}
+                authority:
+                  type: string
+                  enum: [client, system]
+                  default: client
+                  description: With `system`, no user-defined function runs, and the search path is `pg_catalog`. It excludes `search_path`.
             example: {statement: "select name from packages where name = $1", parameters: [bash]}
       responses:
         <<: *adminErrors
