@@ -61,6 +61,28 @@ package final class AuthoritySwitch {
     settings.version += 1
   }
 
+  // MARK: - Queued work
+
+  /// Throws 53200.
+  func capture() throws -> CapturedAuthority {
+    try CapturedAuthority(identity.authority, session.settings.current, session.statement)
+  }
+
+  /// Runs `body` as captured. If anything has changed since, any settings that `body` changes are restored afterwards.
+  func resuming(_ captured: CapturedAuthority, _ body: () throws -> Void) rethrows {
+    guard
+      captured.authority != identity.authority || captured.actingOwner != session.statement.actingOwner
+        || captured.settings !== session.settings.current
+    else { return try body() }
+    let saved = session.settings.values
+    defer {
+      restore(saved)
+      session.nested.noteScope()
+    }
+    session.settings.current = captured.settings
+    try under(captured.authority) { try acting(as: captured.actingOwner, body) }
+  }
+
   // MARK: - The borrowed authority
 
   /// Runs `body` as a role that is not present, with that role's default settings and none of the session's. The session must have

@@ -15,11 +15,14 @@ import FSSQLTypes
 /// Functions are inlined only under PostgreSQL's rules, and the kind of authority is part of `PlanningScope.Key`. So no cached plan
 /// or result skips the test.
 struct CodeGate {
-  private let session: SessionState
-  private var access: SessionAccess { session.access }
-  private var identity: SessionIdentity { session.identity }
+  private let access: SessionAccess
+  private let statement: StatementContext
+  private var identity: SessionIdentity { access.identity }
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ access: SessionAccess, _ statement: StatementContext) {
+    self.access = access
+    self.statement = statement
+  }
 
   /// Throws 42501. `choosers` are the authors of the definitions that contain the use.
   func check(_ use: CodeUse, chosenBy choosers: [CodeAuthor]) throws {
@@ -34,12 +37,12 @@ struct CodeGate {
       // Release 1.2 lets a trigger's condition call the functions of trusted roles.
       authors.removeAll { $0 == .unrecorded }
       if routine.isSecurityDefiner {
-        sufficient = (.execute, Securable(routine, in: session.workingDatabase))
+        sufficient = (.execute, Securable(routine, in: statement.database))
       } else {
         authors.insert(.role(routine.owner), at: 0)
       }
     case .sequence(let oid):
-      sufficient = session.transaction.catalog.relation(oid).map { ([.usage, .update], access.securable($0)) }
+      sufficient = statement.catalog.relation(oid).map { ([.usage, .update], access.securable($0)) }
     case .builtIn, .read: break
     }
     for author in authors {

@@ -21,14 +21,14 @@ struct ConflictCheck {
     return ForeignKeyEvent(
       key: index.oid, child: table.oid, kind: .indexed, isImmediate: false, options: timing,
       values: rowKeys.map { [Datum.bytes($0)] },
-      authority: index.expressions.isEmpty ? nil : try CapturedAuthority(session)
+      authority: index.expressions.isEmpty ? nil : try session.authority.capture()
     )
   }
 
   /// Does nothing if the constraint has been dropped. Throws 23505 or 23P01.
   @inline(never) func run(_ event: ForeignKeyEvent) throws {
     guard let authority = event.authority else { return try check(event) }
-    do { try authority.run(in: session) { try check(event) } } catch var error as SQLError
+    do { try session.authority.resuming(authority) { try check(event) } } catch var error as SQLError
       where error.state == .uniqueViolation || error.state == .exclusionViolation
     {
       // The current role gets the error, and may have fewer rights than the writer.

@@ -17,10 +17,10 @@ struct SessionRoutines: RoutineInvoker {
   }
 
   func check(_ use: CodeUse, chosenBy authors: [CodeAuthor], _ context: any FunctionContext) throws {
-    guard let session = (context as? StatementContext)?.session else {
+    guard let statement = context as? StatementContext else {
       preconditionFailure("only statements call functions")
     }
-    try CodeGate(session).check(use, chosenBy: authors)
+    try CodeGate(statement.session.access, statement).check(use, chosenBy: authors)
   }
 }
 
@@ -249,7 +249,8 @@ package final class RoutineRunner {
     return try inFrame(routine.descriptor.volatility, controlsTransaction: controlsTransaction) { frame in
       frame.trigger = trigger
       if session.identity.authority.testsCode {
-        try CodeGate(session).check(.routine(routine.declared), chosenBy: trigger?.authors ?? routine.choosers)
+        try CodeGate(session.access, frame.context).check(
+          .routine(routine.declared), chosenBy: trigger?.authors ?? routine.choosers)
       }
       if trigger == nil, entry.authorizedIn != nested.generation {
         try session.access.require(anyOf: .execute, on: Securable(routine.declared, in: session.transaction.database))
