@@ -34,9 +34,11 @@ final class RowTables {
     }
 
     /// Returns what the session's user may do with all rows without an audit record.
-    func unauditedPrivileges(of access: SessionAccess, _ session: SessionState, in policy: AccessPolicy) -> Privileges {
+    func unauditedPrivileges(of access: SessionAccess, _ transaction: SQLTransaction, in policy: AccessPolicy)
+      -> Privileges
+    {
       if let known = privileges.value(for: access.identity.loginUser, in: policy) { return known }
-      let gate = TableGate(descriptor, in: session.transaction.database, session.transaction.catalog)
+      let gate = TableGate(descriptor, in: transaction.database, transaction.catalog)
       let held = gate.unauditedPrivileges(of: access.principal(in: policy))
       privileges.set(held, for: access.identity.loginUser, in: policy)
       return held
