@@ -72,6 +72,12 @@ def is_too_long(text):
     return text.count("\n") > LINES_MAX and "Do not edit." not in text.partition("\n")[0]
 
 
+def unquoted_names(text):
+    """Returns the values that advice interpolates into a command, apart from those that the cluster chooses."""
+    commands = re.findall(r"`(?:fscluster|select) [^`\n]*", text)
+    return [name for command in commands for name in re.findall(r"\\\(([^)]*)", command) if not re.search(r"\b(pid|snapshot|node|id)$", name)]
+
+
 class Repository(unittest.TestCase):
     maxDiff = None
 
@@ -89,6 +95,10 @@ class Repository(unittest.TestCase):
     def test_no_hand_written_source_is_too_long(self):
         self.assertEqual([name for name, text in self.files.items() if name.startswith("Sources/") and is_too_long(text)], [])
 
+    def test_findings_put_names_into_commands_only_with_advised_command(self):
+        folders = ("Sources/Server/Findings/", "Sources/Programs/fscluster/Diagnostics/", "Sources/Programs/fscluster/Status/")
+        self.assertEqual([f"{name}: {found}" for name in self.files if name.startswith(folders) for found in unquoted_names(self.files[name])], [])
+
     def test_api_and_sql_tests_are_in_the_subfolders_where_their_runners_look(self):
         self.assertEqual([name for name in self.files if re.fullmatch(r"Tests/(api|sql)/test_\w+\.py", name)], [])
 
@@ -103,6 +113,9 @@ class RulesCanFail(unittest.TestCase):
     def test_a_missing_path(self):
         text = "Docs/Decisions/0001, Docs/Decisions/9999, `Tests/*/run`, $root/Sources/Absent and Docs/README.md."
         self.assertEqual(missing_paths(text), ["Docs/Decisions/9999", "Sources/Absent"])
+
+    def test_a_name_in_a_command(self):
+        self.assertEqual(unquoted_names(r'"Run `fscluster drop \(name)` or `fscluster drain \(node)` for \(user)."'), ["name"])
 
     def test_a_long_file(self):
         for first, expected in [("", False), ("// Written by hand.\n", True), ("// Generated. Do not edit.\n", False)]:
