@@ -100,11 +100,12 @@ struct LeaseDeleter {
   /// Whether the lease's owner could still log in and delete the rows. Otherwise the owner must not cause any code to run: its
   /// tables and functions may have been given to a role with more rights since.
   private func couldDeleteItself(_ rows: [LeaseAttachments.Row], _ call: RowCall) throws -> Bool {
-    try call.access.allows { owner in
-      owner.role?.canLogIn == true
-        && rows.allSatisfy {
-          owner.privileges(on: call.access.securable(.table($0.table.descriptor))).contains(.delete)
-        }
+    var seen: Set<OID> = []
+    let tables: [Securable] = rows.compactMap { row in
+      seen.insert(row.entry.table).inserted ? call.access.securable(.table(row.table.descriptor)) : nil
+    }
+    return try call.access.allows { owner in
+      owner.role?.canLogIn == true && tables.allSatisfy { owner.privileges(on: $0).contains(.delete) }
     }
   }
 
