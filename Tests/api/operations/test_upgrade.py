@@ -291,6 +291,7 @@ class UpgradeFromPreviousRelease(Case):
                            added timestamptz default '2024-01-15 12:00+02', tags jsonb default '{}');
         create view shelf as select name, mood, count(book.id) as books from author left join book on author = author.id group by 1, 2;
         create view tables as select relname, relkind from pg_class where relname in ('author', 'book');
+        create function keep() returns trigger language plpgsql as 'begin return new; end';
         create role reader login; grant select on shelf to reader"""
 
     def work(self, site, step):
@@ -301,6 +302,7 @@ class UpgradeFromPreviousRelease(Case):
                 create table {name} (id serial primary key, n integer check (n > 0)); insert into {name} (n) values (1);
                 truncate {name}; alter table {name} rename to {name}_renamed; alter table author add column {name} text default 'x';
                 insert into author (name) values ('{name}'); insert into book (author) select id from author where name = '{name}';
+                create trigger {name} before insert on book for each row execute function keep();
                 create view {name}_view as select a.id, a.{name} from author a""")
             self.execute(site, node, f"create database {name}")
             other = node % 3 + 1
