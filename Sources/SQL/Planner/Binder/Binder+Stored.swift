@@ -61,13 +61,19 @@ extension Binder {
   func bind(_ stored: StoredExpression, in table: TableDescriptor? = nil, columns ids: [ColumnID] = []) throws
     -> Expression
   {
+    try bind(stored, in: table, columns: ids, by: table.map(authors) ?? [])
+  }
+
+  private func bind(
+    _ stored: StoredExpression, in table: TableDescriptor?, columns ids: [ColumnID], by writers: [CodeAuthor]
+  ) throws -> Expression {
     // The expression must mean the same wherever the row comes from.
     for (column, id) in zip(table?.columns ?? [], ids) { setCollation(of: id, from: column) }
     let scope = Scope()
     scope.add(
       Scope.Range(
         alias: "", columns: zip(table?.columns ?? [], ids).map { Output(name: String($0.id), value: reference($1)) }))
-    return try writtenBy(table.map(authors) ?? []) { try bind(stored: stored, in: scope) }
+    return try writtenBy(writers) { try bind(stored: stored, in: scope) }
   }
 
   func bind(stored: StoredExpression, in scope: Scope) throws -> Expression {
@@ -147,13 +153,17 @@ extension Binder {
 
   package func rule(for index: IndexDescriptor, of table: TableDescriptor, columns ids: [ColumnID]) throws -> IndexRule
   {
+    // The owners of the tables above a partition have not written an index that only the partition has.
+    let writers = index.inheritedFrom == nil ? [.role(table.owner)] : authors(of: table)
     let rule = IndexRule(
       index: index,
       keys: try index.columns.map { key in
-        try key.expression.map { try resolvingUnknown(bind($0, in: table, columns: ids)) }
+        try key.expression.map { try resolvingUnknown(bind($0, in: table, columns: ids, by: writers)) }
           ?? reference(ids[table.position(ofColumn: key.id)])
       },
-      predicate: try index.predicate.map { try condition($0, in: table, columns: ids).conjuncts } ?? [])
+      predicate: try index.predicate.map {
+        try require(bind($0, in: table, columns: ids, by: writers), toBe: .bool, in: "CHECK").conjuncts
+      } ?? [])
     if rule.isComputed, table.indexes.contains(where: { $0.oid == index.oid }) { try checkStyle(for: rule) }
     return rule
   }

@@ -192,7 +192,7 @@ package final class AuthoritySwitch {
     {
       return try body()
     }
-    let owner = owners.actingTable(under: policy)?.owner
+    let owner = owners.actingTable(under: policy)?.owner ?? (index.inheritedFrom == nil ? table.owner : nil)
     let role = owner ?? table.owner
     let settings = try settings(of: role, adding: named.schemas, keepsCallers: hasSettings(acceptableTo: role, policy))
     try asOwner(role, trusting: owner == nil ? [] : named.authors, with: settings, allowing: .nothing, body)
