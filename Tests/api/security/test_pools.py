@@ -207,11 +207,20 @@ class ManyConnections(PoolCase):
         self.check_contained("Role greedy has reached its share of 32 scans")
 
     def test_a_lockout_frees_the_connections_of_a_full_node(self):
-        for _ in range(64):
-            self.send(1, "/v1/tables")[0].read_until(frames.HEADERS)
-        self.assertEqual(self.call("modest", "GET", "/v1/tables").code, "overloaded")
+        def read():
+            return self.cluster.call("GET", "/v1/tables/little/rows/1", token=self.tokens["modest"])
+
+        def is_full():
+            self.send(1, "/v1/tables/hoard/rows/1")[0].read_until(frames.HEADERS)
+            return self.used("connections") >= 64
+
+        # The lockout would end this session, and so free one connection.
+        self.greedy.close()
+        self.cluster.wait(lambda: self.used("connections") == 3, "the session ends")
+        self.cluster.wait(is_full, "the role has all connections", pause=0)
+        self.assertEqual(read().code, "overloaded")
         self.admin.execute("alter role greedy nologin")
-        self.cluster.wait(lambda: self.cluster.call("GET", "/v1/tables", token=self.tokens["modest"]).status == 200, "another role connects")
+        self.cluster.wait(lambda: read().status == 200, "another role connects")
 
 
 class Changes(PoolCase):
