@@ -10,7 +10,8 @@ struct ReachedShare {
     let place = node.map { " on \($0)" } ?? ""
     // No user's role has this prefix.
     let isRole = !role.hasPrefix("fs_")
-    let lockout = isRole ? " To lock the role out, use `ALTER ROLE` with `NOLOGIN`." : ""
+    let command = AdvisedCommand("fscluster users alter", [role], options: [("--no-login", nil)])
+    let lockout = isRole && role != "admin" ? " `\(command)` locks the role out." : ""
     return Finding(
       kind: .reachedShare, nodes: node.map { [$0] } ?? [],
       cause: "\(isRole ? "Role" : "The work of") \(role) has reached its share of \(usage.used) \(unit)\(place).",

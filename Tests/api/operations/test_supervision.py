@@ -287,9 +287,9 @@ class Limits(Case):
     def test_watches(self):
         self.start_with_table()
         connections = [self.http2() for _ in range(8)]
-        # One role cannot reach the limit.
-        connections[0].token = connections[1].token = self.cluster.make_user("second")
-        for one in connections:
+        for number, one in enumerate(connections):
+            # The share of one role is below the limit.
+            one.token = self.cluster.make_user(f"watcher{number}")
             one.send(*(one.headers(1 + 2 * n, "GET", "/v1/shards?watch=true&table=t") for n in range(128)))
         self.check_reported("watches", "1024 watches")
         for one in connections:

@@ -125,7 +125,9 @@ class Transactions(PoolCase):
         self.assertEqual(refused.code, "overloaded")
         self.assertIn("Role greedy has reached its share", refused.json["detail"])
         self.assertRaises(psycopg.errors.InsufficientResources, self.greedy.execute, "begin; insert into hoard values (2, 0)")
-        self.assertIn("Role greedy has reached its share of 7500 open transactions", self.fscluster("status").stdout)
+        status = " ".join(self.fscluster("status").stdout.split())
+        self.assertIn("Role greedy has reached its share of 7500 open transactions", status)
+        self.assertIn("fscluster users alter greedy --no-login", status)
         self.check_contained("Role greedy has reached its share of 7500 open transactions")
         self.cluster.wait(lambda: self.used("transactions") < 100, "the lockout rolls the role's transactions back")
 
@@ -237,6 +239,16 @@ class Changes(PoolCase):
         accepted = self.open_streams("greedy", ["/v1/changes?table=wide&snapshot=true"] * 70)
         self.succeed("modest", "GET", "/v1/changes?table=little&snapshot=true&follow=false")
         self.assertEqual(accepted, 39)
+        # Further roles use up the shared part, and leave the reserves.
+        for user in ("second", "third", "fourth"):
+            self.admin.execute(f"create user {user} in role fs_changes; grant select on wide to {user}")
+            self.tokens[user] = self.cluster.make_token(user)
+            self.open_streams(user, ["/v1/changes?table=wide&snapshot=true"] * 12)
+        self.assertEqual(self.call("modest", "GET", "/v1/changes?table=little&snapshot=true&follow=false").code, "too-large")
+        for user, attribute in (("archivist", "in role fs_backup"), ("operator", "superuser")):
+            self.admin.execute(f"create user {user} {attribute}")
+            self.tokens[user] = self.cluster.make_token(user)
+            self.succeed(user, "POST", "/v1/snapshots", {})
         self.check_contained("Role greedy has reached its share of 39 pinned snapshots")
 
     def test_bookmarks(self):

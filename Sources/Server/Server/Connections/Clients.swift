@@ -454,9 +454,9 @@ package final class Clients {
 
   /// Returns whether the role that has opened an HTTP connection may no longer log in.
   private func isLockedOut(_ connection: Connection) -> Bool {
-    guard let user = connection.firstUser, access.lease.isStored, access.lease.isValid(at: now) else {
-      return false
-    }
+    guard let user = connection.firstUser, access.lease.isStored else { return false }
+    // This renews the lease for the next sweep. A full node may have no request that would.
+    _ = access.lease.isValid(at: now)
     return access.lease.policy.role(named: user)?.canLogIn == false
   }
 
