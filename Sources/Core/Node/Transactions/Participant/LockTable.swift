@@ -24,6 +24,12 @@ struct LockWait {
 /// The number of row locks in all lock tables of a lane.
 final class LockCounter {
   private(set) var count = 0
+  private var shares = LockShares()
+
+  /// Returns whether a transaction may take this many more locks. `replicas` are those with lock tables.
+  @inline(__always) func admits(_ more: Int, for id: TransactionID, in replicas: [Replica], _ lane: Lane) -> Bool {
+    count + more <= lane.settings.transactions.locksMax || shares.take(more, for: id, in: replicas, lane)
+  }
 
   fileprivate func add(_ change: Int) { count += change }
 }

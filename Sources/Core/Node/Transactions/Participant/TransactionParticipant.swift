@@ -26,7 +26,6 @@ final class TransactionParticipant {
 
   private var locking: [Replica] = []
   private let counter = LockCounter()
-  private var shares = LockShares()
 
   /// How long new intents are held back so that a split, merge or drop can proceed, and the pause between two attempts.
   private static let drainTime = Nanoseconds.milliseconds(600)
@@ -140,10 +139,7 @@ final class TransactionParticipant {
       return router.finish(handle, Reply(.conflict(Conflict(.lockLost, key: lost.key))))
     }
     if replica.lockGate?.holds(handle, of: id, locks) == true { return router.setStage(.waitingForLock, of: handle) }
-    guard
-      locks.isHeld(lock.rows[0].key, by: id) || lockCount + rows.count <= lane.settings.transactions.locksMax
-        || shares.take(rows.count, for: id, in: locking, lane)
-    else {
+    guard locks.isHeld(lock.rows[0].key, by: id) || counter.admits(rows.count, for: id, in: locking, lane) else {
       lane.statistics.overloaded += 1
       return router.finish(handle, Reply(.overloaded))
     }
