@@ -13,10 +13,10 @@ extension Binder {
   ]
 
   /// Runs `body`, which binds a definition of these authors. The authors of the enclosing definitions count too, because they have
-  /// chosen this one. The administrator can become every role, and is left out.
+  /// chosen this one. The administrator can become every role, so it matters only to the system authority, which trusts no author.
   func writtenBy<Result>(_ added: [CodeAuthor], _ body: () throws -> Result) rethrows -> Result {
     let count = authors.count
-    for author in added where author != .role(Role.administratorName) && !authors.contains(author) {
+    for author in added where (author != .administrator || context.testsCode) && !authors.contains(author) {
       authors.append(author)
     }
     defer { authors.removeLast(authors.count - count) }
@@ -60,7 +60,9 @@ extension Binder {
 
   /// Notes that the text that is being bound reads something with the rights of the current role.
   func noteReadAsCurrentRole() {
-    if !authors.isEmpty, context.testsCode { readAuthors += authors.filter { !readAuthors.contains($0) } }
+    if !authors.isEmpty, context.testsCode {
+      readAuthors += authors.filter { $0 != .administrator && !readAuthors.contains($0) }
+    }
   }
 
   /// Throws 42501. The result depends on the role and on memberships, so the plan is not kept.

@@ -314,7 +314,8 @@ extension Binder {
     defer { view = outer }
     context.charge(work: Parser.work(bytes: expanded.text.utf8.count))
     do {
-      return try writtenBy([.role(expanded.owner)]) {
+      // The built-in views are the administrator's, and the system authority reads them.
+      return try writtenBy([.role(expanded.owner)].filter { $0 != .administrator }) {
         try bind(Parser.query(text: expanded.text), in: Scope(level: Scope.Level(depth: depth)))
       }
     } catch var error as SQLError {

@@ -6,6 +6,8 @@ package enum CodeAuthor: Equatable, Sendable {
   case role(String)
   /// The author of a trigger that was created before cluster version 4: any role that had the privilege TRIGGER.
   case unrecorded
+
+  static var administrator: CodeAuthor { .role(Role.administratorName) }
 }
 
 /// Something that code does with the rights of the current role.

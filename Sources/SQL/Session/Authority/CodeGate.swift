@@ -28,12 +28,12 @@ struct CodeGate {
   func check(_ use: CodeUse, chosenBy choosers: [CodeAuthor]) throws {
     let authority = identity.authority
     guard authority.testsCode else { return }
+    if authority.kind == .system, let refusal = Self.neverRuns(use) { throw refusal }
     var authors = choosers
     // With one of these privileges, an author could have the same effect as itself.
     var sufficient: (privileges: Privileges, object: Securable)?
     switch use {
     case .routine(let routine):
-      guard authority.kind != .system else { throw Self.neverRuns(routine) }
       // Release 1.2 lets a trigger's condition call the functions of trusted roles.
       authors.removeAll { $0 == .unrecorded }
       if routine.isSecurityDefiner {
@@ -64,20 +64,25 @@ struct CodeGate {
       || user == authority.role && authority.trustedAuthors.contains(author)
   }
 
-  private static func neverRuns(_ routine: RoutineDescriptor) -> SQLError {
-    SQLError(
-      .insufficientPrivilege, "function \(routine.name) cannot run, because no role has requested this work",
+  /// The system authority trusts no author, because a superuser may have taken a definition over without a review.
+  private static func neverRuns(_ use: CodeUse) -> SQLError? {
+    if case .read = use { return nil }
+    return SQLError(
+      .insufficientPrivilege, "\(subject(of: use)) cannot run, because no role has requested this work",
       hint: "Run the statement yourself, as a client.")
   }
 
+  private static func subject(of use: CodeUse) -> String {
+    switch use {
+    case .routine(let routine): "function \(routine.name)"
+    case .builtIn(let name): "\(name) in a stored expression"
+    case .sequence: "nextval in a stored expression"
+    case .read: "the query of a view or a policy"
+    }
+  }
+
   private func refusal(of use: CodeUse, by author: CodeAuthor) -> SQLError {
-    let subject: String =
-      switch use {
-      case .routine(let routine): "function \(routine.name)"
-      case .builtIn(let name): "\(name) in a stored expression"
-      case .sequence: "nextval in a stored expression"
-      case .read: "the query of a view or a policy"
-      }
+    let subject = Self.subject(of: use)
     guard case .role(let name) = author else {
       return SQLError(
         .insufficientPrivilege, "\(subject) cannot run as role \"\(identity.user)\", because its author is unknown",
