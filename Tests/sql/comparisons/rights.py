@@ -1,7 +1,11 @@
 """Compares the role as which a user's function runs with PostgreSQL's (Docs/Decisions/0159).
 
 A case is a *place* in which the function is stored, a *statement* that may call it, and a *context* in which that statement runs. The
-function only reports `current_user` in a notice. Both servers must report the same roles, and the same SQLSTATE.
+function reports `current_user` in a notice. Both servers must report the same roles, and the same SQLSTATE.
+
+The client has a hostile search path. The function calls `abs` without a schema, and an intruder's function of that name reports its
+role too. The intruder can become no other role, so its function must not run as a role as which PostgreSQL does not run it.
+unattended.py has the contexts without a client.
 
     rights.py --server CONNINFO --reference CONNINFO [PLACE...]
 
@@ -21,9 +25,11 @@ from connection import Connection  # noqa: E402
 
 # The author has written the functions, and the owner has the table. All others inherit the owner's privileges, so that only
 # the identity of a role decides, and each of them has one purpose.
-AUTHOR, OWNER, CLIENT, OTHER, DEFINER, VIEWER, KEEPER = ROLES = [
-    "rights_" + name for name in ("author", "owner", "client", "other", "definer", "viewer", "keeper")]
-REPORT = "raise notice 'runs as %', current_user"
+AUTHOR, OWNER, CLIENT, OTHER, DEFINER, VIEWER, KEEPER, INTRUDER = ROLES = [
+    "rights_" + name for name in ("author", "owner", "client", "other", "definer", "viewer", "keeper", "intruder")]
+REPORT = "raise notice 'runs as %', current_user; perform abs(1)"
+SHADOWED = "shadowed:"
+SHADOW = f"create function abs(x int) returns int language plpgsql as $$ begin raise notice 'runs as {SHADOWED}%', current_user; return x; end $$"
 FUNCTIONS = f"""
     create function probe(x int) returns int immutable language plpgsql as $$ begin {REPORT}; return x; end $$;
     create function noisy(x int) returns int language plpgsql as $$ begin {REPORT}; return x; end $$;
@@ -185,8 +191,8 @@ CLIENT_STATEMENTS = {
     "create index concurrently": "create index concurrently passing on base (probe(id))",
 }
 QUERIES = {name: ROW_STATEMENTS[name] for name in ("select", "select through a view")}
-# To remove a row's index entries, FileStore computes them. It must do so as the role that computes those of a new row.
-SAME_ROLE_AS = {"delete": "update", "cascaded delete": "cascaded update"}
+# To remove a row's index entries, FileStore computes them, and PostgreSQL does not. That needs the table's owner and its search path.
+WITHOUT_REMOVALS = {name for name in ROW_STATEMENTS if name.startswith(("select", "insert"))} | {"copy from"}
 # FileStore keeps no statistics of expressions, and validates a foreign key without applying policies.
 WITHOUT_CALLS = {"analyze", "add foreign key"}
 
@@ -237,7 +243,7 @@ class Server:
         self.admin.require(f"grant {OWNER} to {CLIENT}, {OTHER}, {DEFINER}, {VIEWER}, {KEEPER}; grant {OTHER}, {KEEPER} to {CLIENT};"
                            f"grant {KEEPER} to {OTHER}, {DEFINER}")
         self.admin.require("set search_path = rights")
-        self.client.require(f"set session authorization {CLIENT}; set search_path = rights")
+        self.client.require(f"set session authorization {CLIENT}; set search_path = rights, pg_catalog")
 
     def close(self):
         self.client.connection.finish()
@@ -252,6 +258,7 @@ class Server:
         self.admin.require("drop schema if exists rights cascade")
         self.admin.require(f"""
             create schema rights; grant all on schema rights to public;
+            set role {INTRUDER}; {SHADOW};
             set role {AUTHOR}; {FUNCTIONS};
             set role {OWNER}; {place.before};
             create table parent (id int primary key); create table holder (id int primary key); create table spark (id int primary key);
@@ -296,8 +303,6 @@ def intended(name, statement_name, context, reference):
         # Only the action itself is exempt from policies. Its triggers are like any other code of the same role.
         context = CONTEXTS["in REFRESH"]
     state, roles = reference.run(context, context.statements[statement_name].format(place.target))
-    if place.is_index and statement_name in SAME_ROLE_AS:
-        _, roles = reference.run(context, ROW_STATEMENTS[SAME_ROLE_AS[statement_name]].format(place.target))
     if name in ("condition of a view", "security barrier", "security invoker") and statement_name == "upsert" and state is None:
         # PostgreSQL does not test whether the view shows the conflicting row.
         state, roles = reference.run(context, ROW_STATEMENTS["update"].format(place.target))
@@ -307,28 +312,40 @@ def intended(name, statement_name, context, reference):
     return state, frozenset() if statement_name in WITHOUT_CALLS else roles
 
 
-def compare(server, reference, name):
-    """Runs the cases of one place. Returns the descriptions of those that differ, and the number in which PostgreSQL has called
-    the function."""
+def is_acceptable(actual, expected, place, statement_name, context):
+    """Whether FileStore's outcome is PostgreSQL's, apart from the work that FileStore does as an owner, with that owner's search path."""
+    surplus, lacking = actual[1] - expected[1], expected[1] - actual[1]
+    if place.is_index and statement_name not in WITHOUT_REMOVALS:
+        surplus -= {OWNER}
+    if statement_name not in ROW_STATEMENTS or context is CONTEXTS["in REFRESH"]:
+        lacking = {role for role in lacking if not role.startswith(SHADOWED)}
+    return actual[0] == expected[0] and not surplus and not lacking
+
+
+def compare(server, reference, name, selects=lambda context, statement: True):
+    """Runs the cases of one place that `selects` accepts by their names. Returns the descriptions of those that differ, and the number in
+    which PostgreSQL has called the function."""
     place, differences, calls = PLACES[name], [], 0
     server.create(place)
     reference.create(place)
     for context_name, context in CONTEXTS.items():
         for statement_name, template in context.statements.items():
+            if not selects(context_name, statement_name):
+                continue
             expected = intended(name, statement_name, context, reference)
             # Any other error means that the statement does not apply to this place.
             if expected[0] not in (None, "42501"):
                 continue
             actual = server.run(context, template.format(place.target))
             calls += bool(expected[1])
-            if actual != expected:
+            if not is_acceptable(actual, expected, place, statement_name, context):
                 differences.append(f"{name}; {statement_name}; {context_name}: {describe(actual)} instead of {describe(expected)}")
     return differences, calls
 
 
 def describe(outcome):
     state, roles = outcome
-    return " ".join(([state] if state else []) + (sorted(role.removeprefix("rights_") for role in roles) or ["no call"]))
+    return " ".join(([state] if state else []) + (sorted(role.replace("rights_", "") for role in roles) or ["no call"]))
 
 
 def main():

@@ -1,19 +1,34 @@
-"""A user's function runs as the same role as in PostgreSQL, wherever it is stored and whatever makes it run."""
+"""A user's function runs as the same role as in PostgreSQL, wherever it is stored and whatever statement makes it run."""
 
 import unittest
 
+import marks
 import postgres
 import reference
 import rights
 from client import Database
 
 
+def is_basic(context, statement):
+    """Selects the cases in which the server changes the role, or evaluates more than PostgreSQL."""
+    if context == "directly":
+        return statement.startswith("cascaded") or statement in ("select", "insert of defaults", "update", "delete", "reindex", "refresh")
+    return context == "in SECURITY DEFINER" and statement == "delete"
+
+
 class Rights(unittest.TestCase):
-    def test_a_stored_function_runs_as_the_same_role_as_in_postgresql(self):
+    def compare(self, **selection):
         server = rights.Server(postgres.connection_string(Database(self.addCleanup).cluster))
         expected = rights.Server(reference.start(self.addCleanup))
         for place in rights.PLACES:
             with self.subTest(place):
-                differences, calls = rights.compare(server, expected, place)
+                differences, calls = rights.compare(server, expected, place, **selection)
                 self.assertEqual(differences, [])
                 self.assertGreater(calls, 0)
+
+    def test_a_stored_function_runs_as_in_postgresql_in_the_basic_statements(self):
+        self.compare(selects=is_basic)
+
+    @marks.full
+    def test_a_stored_function_runs_as_the_same_role_as_in_postgresql(self):
+        self.compare()
