@@ -30,7 +30,7 @@ package final class TableService {
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, authority: .system)
     session.nested.host = .withoutClient
-    settings = CallerSettings(session)
+    settings = CallerSettings(session.access, session.settings, session.notices, session.node)
   }
 
   /// Returns the final reply. Errors are replies too.

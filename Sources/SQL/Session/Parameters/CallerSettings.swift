@@ -24,7 +24,10 @@ package final class CallerSettings {
 
   /// The settings of a caller without stored defaults.
   package let standard: Defaults
-  private let session: SessionState
+  private let access: SessionAccess
+  private let settings: SessionSettings
+  private let notices: Notices
+  private let node: NodeClient
   /// Nil while the session's initial settings are being computed, and after that has failed.
   private var installed: Defaults?
   /// The session's `settings.version` when `installed` was installed.
@@ -41,26 +44,28 @@ package final class CallerSettings {
     "transaction_timeout", PostgresVersion.parameterName,
   ]
 
-  package init(_ session: SessionState) {
-    self.session = session
-    standard = Defaults(session.settings.initial, sources: [:])
+  package init(_ access: SessionAccess, _ settings: SessionSettings, _ notices: Notices, _ node: NodeClient) {
+    self.access = access
+    self.settings = settings
+    self.notices = notices
+    self.node = node
+    standard = Defaults(settings.initial, sources: [:])
     installed = standard
-    installedVersion = session.settings.version
+    installedVersion = settings.version
   }
 
   /// Returns the defaults of the session's user in its database. `install` must follow. Throws if the statement is interrupted.
   package func defaults(under policy: AccessPolicy) throws -> Defaults {
-    let identity = session.identity
+    let identity = access.identity
     let stored = InitialSettings.defaults(of: identity.loginUser, in: identity.database.oid, policy)
       .filter { !Self.ignored.contains($0.name.asciiLowercased) }
     guard !stored.isEmpty else { return standard }
     let key: [Name] = stored.flatMap { [Name($0.name), Name($0.value), Name($0.source)] }
     if let found = known[key] { return found }
-    let settings = session.settings
     installed = nil
     settings.initial = standard.settings
     settings.sources = [:]
-    try InitialSettings(session.access, settings, session.notices, session.node).apply(stored: stored)
+    try InitialSettings(access, settings, notices, node).apply(stored: stored)
     let computed = Defaults(settings.initial, sources: settings.sources)
     if known.count == Self.knownMax { known = [:] }
     known[key] = computed
@@ -72,26 +77,25 @@ package final class CallerSettings {
 
   /// Returns whether the settings have changed. The session must be between transactions.
   @inline(__always) package func install(_ defaults: Defaults) -> Bool {
-    guard defaults !== installed || session.settings.version != installedVersion else { return false }
+    guard defaults !== installed || settings.version != installedVersion else { return false }
     replace(with: defaults)
     return true
   }
 
   private func replace(with defaults: Defaults) {
-    let settings = session.settings
     settings.initial = defaults.settings
     settings.sources = defaults.sources
     settings.values = (defaults.settings, defaults.settings)
     settings.version += 1
     // Testing each schema of the path has a cost, which the standard path is spared.
-    session.access.checksSearchPath = defaults.sources["search_path"] != nil
+    access.checksSearchPath = defaults.sources["search_path"] != nil
     installed = defaults
     installedVersion = settings.version
   }
 
   /// Ends the call at `statement_timeout`, if that is shorter than the request's `timeout`.
   @inline(__always) package func limitCall(within timeout: Nanoseconds) {
-    guard let limit = session.settings.current.statementTimeout, limit < timeout else { return }
-    session.node.startStatementTimer(timeout: limit)
+    guard let limit = settings.current.statementTimeout, limit < timeout else { return }
+    node.startStatementTimer(timeout: limit)
   }
 }
