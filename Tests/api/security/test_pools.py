@@ -244,11 +244,11 @@ class Changes(PoolCase):
             self.admin.execute(f"create user {user} in role fs_changes; grant select on wide to {user}")
             self.tokens[user] = self.cluster.make_token(user)
             self.open_streams(user, ["/v1/changes?table=wide&snapshot=true"] * 12)
-        self.assertEqual(self.call("modest", "GET", "/v1/changes?table=little&snapshot=true&follow=false").code, "too-large")
+        self.assertEqual(self.used("pinned-snapshots"), 52)
         for user, attribute in (("archivist", "in role fs_backup"), ("operator", "superuser")):
             self.admin.execute(f"create user {user} {attribute}")
             self.tokens[user] = self.cluster.make_token(user)
-            self.succeed(user, "POST", "/v1/snapshots", {})
+            self.cluster.wait(lambda: self.call(user, "POST", "/v1/snapshots", {}).status == 201, f"{user} pins a snapshot")
         self.check_contained("Role greedy has reached its share of 39 pinned snapshots")
 
     def test_bookmarks(self):

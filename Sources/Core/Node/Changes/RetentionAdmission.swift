@@ -38,7 +38,7 @@ final class RetentionAdmission {
     FairPool(Self.bookmarkLimit, holders: lane.catalog.subscriptions.map { claimant(of: $0.name, owner: $0.owner) })
   }
 
-  /// Admits a pin that is about to be proposed. Throws `too-large` at the owner's share, or `overloaded` near it.
+  /// Admits a pin that is about to be proposed. Throws `too-large` at the owner's share, or `overloaded` if a retry may succeed.
   func admitPin(owner: String) throws(Rejection) {
     try admit(
       .pins, to: pins, for: claimant(owner: owner),
@@ -69,7 +69,9 @@ final class RetentionAdmission {
     throws(Rejection)
   {
     guard applied.allows(claimant) else {
-      throw Rejection(.tooLarge, applied.refusal(of: claimant, .tooLarge, remedy: remedy).detail)
+      // This lane may have yet to learn that the role can use a reserve, so a role that holds nothing should retry.
+      let code: Rejection.Code = applied.held(by: claimant) == 0 ? .overloaded : .tooLarge
+      throw Rejection(code, applied.refusal(of: claimant, ErrorCode(code), remedy: remedy).detail)
     }
     removeAppliedClaims()
     var pool = applied
