@@ -13,6 +13,7 @@ The user of both connections must be a superuser. The script creates its roles a
 """
 
 import argparse
+import itertools
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -29,6 +30,7 @@ AUTHOR, OWNER, CLIENT, OTHER, DEFINER, VIEWER, KEEPER, INTRUDER = ROLES = [
     "rights_" + name for name in ("author", "owner", "client", "other", "definer", "viewer", "keeper", "intruder")]
 REPORT = "raise notice 'runs as %', current_user; perform abs(1)"
 SHADOWED = "shadowed:"
+HOSTILE_PATH, PLAIN_PATH = "rights, pg_catalog", "rights"
 SHADOW = f"create function abs(x int) returns int language plpgsql as $$ begin raise notice 'runs as {SHADOWED}%', current_user; return x; end $$"
 FUNCTIONS = f"""
     create function probe(x int) returns int immutable language plpgsql as $$ begin {REPORT}; return x; end $$;
@@ -243,7 +245,7 @@ class Server:
         self.admin.require(f"grant {OWNER} to {CLIENT}, {OTHER}, {DEFINER}, {VIEWER}, {KEEPER}; grant {OTHER}, {KEEPER} to {CLIENT};"
                            f"grant {KEEPER} to {OTHER}, {DEFINER}")
         self.admin.require("set search_path = rights")
-        self.client.require(f"set session authorization {CLIENT}; set search_path = rights, pg_catalog")
+        self.client.require(f"set session authorization {CLIENT}")
 
     def close(self):
         self.client.connection.finish()
@@ -312,11 +314,14 @@ def intended(name, statement_name, context, reference):
     return state, frozenset() if statement_name in WITHOUT_CALLS else roles
 
 
-def is_acceptable(actual, expected, place, statement_name, context):
+def is_acceptable(actual, expected, place, statement_name, context, path):
     """Whether FileStore's outcome is PostgreSQL's, apart from the work that FileStore does as an owner, with that owner's search path."""
     surplus, lacking = actual[1] - expected[1], expected[1] - actual[1]
     if place.is_index and statement_name not in WITHOUT_REMOVALS:
         surplus -= {OWNER}
+        # This client can become the owner, and so keeps its path. The intruder's function is then refused.
+        if path == HOSTILE_PATH and actual[0] == "42501":
+            return not surplus
     if statement_name not in ROW_STATEMENTS or context is CONTEXTS["in REFRESH"]:
         lacking = {role for role in lacking if not role.startswith(SHADOWED)}
     return actual[0] == expected[0] and not surplus and not lacking
@@ -328,7 +333,10 @@ def compare(server, reference, name, selects=lambda context, statement: True):
     place, differences, calls = PLACES[name], [], 0
     server.create(place)
     reference.create(place)
-    for context_name, context in CONTEXTS.items():
+    paths = (HOSTILE_PATH, PLAIN_PATH) if place.is_index else (HOSTILE_PATH,)
+    for path, (context_name, context) in itertools.product(paths, CONTEXTS.items()):
+        for one in (server, reference):
+            one.client.require(f"set search_path = {path}")
         for statement_name, template in context.statements.items():
             if not selects(context_name, statement_name):
                 continue
@@ -338,8 +346,8 @@ def compare(server, reference, name, selects=lambda context, statement: True):
                 continue
             actual = server.run(context, template.format(place.target))
             calls += bool(expected[1])
-            if not is_acceptable(actual, expected, place, statement_name, context):
-                differences.append(f"{name}; {statement_name}; {context_name}: {describe(actual)} instead of {describe(expected)}")
+            if not is_acceptable(actual, expected, place, statement_name, context, path):
+                differences.append(f"{name}; {statement_name}; {context_name}; {path}: {describe(actual)} instead of {describe(expected)}")
     return differences, calls
 
 
