@@ -58,6 +58,21 @@ class Authors(test_expiry.Case):
                 self.assertEqual(self.column(f"select k from {table}"), [1])
         self.sql.execute(f"drop table {', '.join(refused)}")
 
+    def test_an_audit_trigger_keeps_firing_after_its_creator_was_dropped(self):
+        self.add_user("flo")
+        self.sql.execute(f"""
+            create role auditor; create role deployer in role flo; create role operator superuser;
+            create table audit (name text, statement text default current_query(), id xid8 default pg_current_xact_id_if_assigned());
+            alter table audit owner to auditor; grant insert on audit to flo;
+            set role flo; create function flo.note() {NOTE.format('audit')}""")
+        for creator in ["deployer", "operator"]:
+            self.sql.execute(f"""
+                set role flo; create table flo.by_{creator} {COLUMNS} {EXPIRING};
+                set role {creator}; create trigger t after delete on flo.by_{creator} for each row execute function flo.note();
+                reset role; drop role {creator}; insert into flo.by_{creator} values (1, {PAST})""")
+            self.wait_for(f"flo.by_{creator}", [])
+        self.assertEqual(self.column("select name from audit"), ["flo", "flo"])
+
     def test_expiry_pauses_until_the_new_owner_of_its_code_consents(self):
         self.add_user("bo")
         self.sql.execute(f"""

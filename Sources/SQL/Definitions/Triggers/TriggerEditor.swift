@@ -152,11 +152,19 @@ struct TriggerEditor {
     try PartitionTriggers(editor).propagate(trigger, of: table, replaces: syntax.replaces)
   }
 
+  /// A role that could have created the trigger as the administrator or as the table's owner is recorded as that role. The trigger
+  /// then keeps firing without a client after its creator, such as the login of a deployment, has been dropped.
+  private func author(ofTriggerOn table: TableDescriptor) throws -> String {
+    let creator = editor.access.principal(in: try editor.access.currentPolicy())
+    if creator.isSuperuser { return Role.administratorName }
+    return creator.canSetRole(table.owner) ? table.owner : editor.identity.user
+  }
+
   private func define(_ syntax: Syntax.Trigger, on table: TableDescriptor) throws -> TriggerDescriptor {
     var trigger = TriggerDescriptor(
       oid: try editor.allocateOID(in: table.oid), name: syntax.name, timing: syntax.timing, events: syntax.events,
       isForEachRow: syntax.isForEachRow, function: 0)
-    if try editor.node.isFinalized(at: .fourth) { trigger.author = editor.identity.user }
+    if try editor.node.isFinalized(at: .fourth) { trigger.author = try author(ofTriggerOn: table) }
     try Self.addTransitionTables(of: syntax, to: &trigger)
     let binder = Binder(editor.statement, names: editor.names)
     if let condition = syntax.condition {

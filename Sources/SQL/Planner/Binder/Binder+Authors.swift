@@ -9,7 +9,9 @@ extension Binder {
   /// Volatile functions, and those with the trait `runsStatements`, that neither use nor reveal the current role's rights.
   private static let harmlessFunctions = [
     "clock_timestamp", "timeofday", "random", "gen_random_uuid", "uuid_generate_v4", "uuidv4", "uuidv7", "txid_current",
-    "pg_current_xact_id",
+    "pg_current_xact_id", "txid_current_if_assigned", "pg_current_xact_id_if_assigned", "current_query",
+    "random_normal",
+    "gen_random_bytes", "gen_salt", "uuid_generate_v1", "uuid_generate_v1mc",
   ]
 
   /// Runs `body`, which binds a definition of these authors. The authors of the enclosing definitions count too, because they have
