@@ -222,6 +222,25 @@ class Escalations(Attacks, unittest.TestCase):
         cls.database = Database(cls.addClassCleanup)
         cls.prepare()
 
+    def test_a_cascade_keeps_the_generated_columns_whose_inputs_it_keeps(self):
+        children = {
+            "eve_partition": "partition by list (k); create table {eve}_all partition of {eve}_child default",
+            "eve_statement": "; create trigger t before update on {eve}_child execute function {eve}.idle()"}
+        for eve, more in children.items():
+            self.execute(f"""{ATTACKER};
+                create function public.{{eve}}(t text) returns text immutable language plpgsql as 'begin return lower(t); end';
+                create table {{eve}} (id int primary key); grant update on {{eve}} to {{eve}};
+                create table {{eve}}_child (
+                    k int, id int references {{eve}} on update cascade, v text,
+                    folded text generated always as ({{eve}}(v)) stored, next int generated always as (id + 1) stored) {more};
+                insert into {{eve}} values (1); insert into {{eve}}_child values (0, 1, 'X'); set role {{eve}};
+                create function {{eve}}.lower(t text) returns text language plpgsql as 'begin perform {{eve}}.raise(); return t; end'""", eve)
+            with self.subTest(eve), postgres.connect(self.database.cluster, user=eve, password=self.database.cluster.make_token(eve)) as session:
+                session.execute(f"set search_path = {eve}, pg_catalog, public; update public.{eve} set id = 2")
+                self.assertEqual(self.superusers([eve]), [])
+                self.assertEqual(self.execute("select folded || next from {eve}_child", eve), ["x3"])
+                self.assertEqual(self.execute("update {eve}_child set v = 'Y' returning folded || next", eve), ["y3"])
+
     def test_an_expired_lease_does_not_run_the_code_of_another_role_as_its_owner(self):
         leases = {}
         for name in ON_LEASES:

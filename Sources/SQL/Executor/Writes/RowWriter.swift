@@ -56,7 +56,7 @@ final class RowWriter {
     /// Returns the row as the BEFORE triggers leave it, or nil if one cancels the change. The rows have the leaf's columns.
     func intercept(old: [Datum]?, new: [Datum]?) throws -> [Datum]? {
       guard var row = try triggers == nil ? new ?? old : triggers?.intercept(old: old, new: new) else { return nil }
-      if new != nil { try generator?.complete(&row) }
+      if new != nil { try generator?.complete(&row, replacing: old) }
       return row
     }
   }

@@ -46,6 +46,17 @@ extension Binder {
   }
 }
 
+extension TableRules {
+  /// Notes the ids of the columns in SET. As in PostgreSQL, the update then evaluates only the generated columns that may follow them.
+  ///
+  /// That is a matter of rights too: the action of a foreign key evaluates them as the table's owner, with the caller's search path.
+  mutating func noteUpdate(assigning assigned: [UInt16]) {
+    guard !generated.isEmpty, !assigned.isEmpty else { return }
+    let updated = table.updatedColumns(assigning: assigned)
+    keptGenerated = generated.map { $0.position }.filter { !updated.contains(table.columns[$0].id) }
+  }
+}
+
 extension Modification {
   /// Puts the expressions of the generated columns among the new values. An update keeps those whose inputs it keeps. If a
   /// trigger can still change the row, they are null until it has run.

@@ -104,6 +104,7 @@ extension Binder {
       let assigned: [UInt16] = try assignments.flatMap { $0.columns }.map {
         table.columns[try table.position(of: $0)].id
       }
+      change.rules.noteUpdate(assigning: assigned)
       if let tree = change.partitions {
         try tree.prepareToWrite(change.events, assigning: assigned, self)
         table.triggers.removeAll { $0.isForEachRow }

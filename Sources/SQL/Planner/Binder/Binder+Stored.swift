@@ -14,6 +14,8 @@ package struct TableRules {
   package var indexes: [IndexRule]
   /// The value of each generated column.
   package var generated: [(position: Int, value: Expression)] = []
+  /// The positions of the generated columns that an update does not compute again. See `noteUpdate`.
+  package var keptGenerated: [Int] = []
   /// Set by whoever writes new rows to a partition.
   package var partition: PartitionConstraint?
   /// The partitioned table that the statement names, if this is one of its partitions.

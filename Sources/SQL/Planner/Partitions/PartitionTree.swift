@@ -124,6 +124,7 @@ package final class PartitionTree {
     var table = leaf
     table.triggers.removeAll { !$0.isForEachRow }
     let updated = try leaf.columnIDs(assigned, of: root.table)
+    rules.noteUpdate(assigning: updated)
     return (rules, try binder.triggers(of: table, for: [.insert, .update, .delete], assigned: updated))
   }
 

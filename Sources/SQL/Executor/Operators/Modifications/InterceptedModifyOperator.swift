@@ -34,7 +34,7 @@ final class InterceptedModifyOperator: ModifyOperator {
     if let refresher, try !lock(with: refresher) { return false }
     let (old, proposed) = try row.read()
     guard var result = try triggers?.intercept(old: old, new: proposed) else { return false }
-    try generator?.complete(&result)
+    try generator?.complete(&result, replacing: old)
     if let refresher, let old {
       let key = refresher.keys[0].bytes
       guard try claim(key) else { return false }
