@@ -178,6 +178,32 @@ class TableGate(TransactionCase):
             session.execute("rollback")
         self.assertEqual(sessions[0].execute("table staff").fetchall(), [(1, 10)])
 
+    def test_old_definitions_are_hidden_behind_owners_and_parents_too(self):
+        self.sql.execute("""
+            create table source as select 1 as k, 'secret'::text as hidden;
+            create view below as table source; create view above as table below;
+            create table wide as table source;
+            create function wide_rows() returns setof text security definer language sql as 'select w::text from wide w';
+            revoke all on function wide_rows from public;
+            create table parted (like source) partition by list (k); create table part partition of parted default;
+            create table parent (like source); create table child () inherits (parent);
+            create table rotated (like source) partition by list (k); create table oldest partition of rotated default;
+            insert into part table source; insert into child table source""")
+        queries = {"table above": [(1, "")], "select wide_rows()": [("(1)",)], "table parted": [], "table parent": []}
+        sessions = [self.enterContext(postgres.connect(self.cluster, user="eve", password=self.token)) for _ in queries]
+        for session in sessions:
+            session.execute("begin isolation level repeatable read; select from pg_class limit 1")
+        self.sql.execute("""
+            create or replace view below as select k, ''::text as hidden from source; alter table wide drop hidden;
+            alter table parted detach partition part; alter table child no inherit parent; drop table oldest;
+            grant select on above, parted, parent, rotated to eve; grant execute on function wide_rows to eve""")
+        for session, (query, rows) in zip(sessions, queries.items()):
+            with self.subTest(query):
+                self.assertEqual(session.execute("table rotated").fetchall(), [])
+                self.assertRaises(SerializationFailure, session.execute, query)
+                session.execute("rollback")
+                self.assertEqual(session.execute(query).fetchall(), rows)
+
     # -- leases
 
     def test_a_lease_deletes_only_rows_that_were_deletable_as_they_committed(self):

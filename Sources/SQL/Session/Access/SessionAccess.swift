@@ -294,7 +294,8 @@ package final class SessionAccess {
     let policy = try policy()
     let versions = (transaction.database.oid, transaction.stored.version, policy.version)
     if !evenUnderSamePolicy, let matchingVersions, matchingVersions == versions { return nil }
-    let superseded = try SupersededDefinitions(of: transaction, for: principal(in: policy))
+    let superseded = try SupersededDefinitions(
+      of: transaction, for: principal(in: policy), recipient: identity.outerUser)
     if superseded == nil { matchingVersions = versions }
     return superseded
   }

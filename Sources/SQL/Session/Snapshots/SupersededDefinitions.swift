@@ -10,18 +10,21 @@ import FSTables
 ///
 ///     ALTER TABLE staff DROP pay;  GRANT SELECT ON staff TO PUBLIC;
 ///
-/// The same holds if a table has been dropped, moved or given away, or a view has been replaced. Only a role that owns both versions
-/// of a relation may use the old one.
+/// The same holds if a table has been dropped, moved or given away, if it has lost a partition or a child, or if a view has been
+/// replaced. Only a role that owns both versions of a relation may use the old one. The owner of a view or of a function does not lend
+/// that exemption to its callers, whose grants were made for the latest definitions too.
 ///
 /// Invariant: the latest catalog is read after the policy, so it has every change that has preceded a grant.
 package final class SupersededDefinitions {
   private let transaction: SQLTransaction
   private let policy: AccessPolicy
   private let principal: Principal
+  /// The role that gets the results. It differs from `principal` while the session acts as an owner.
+  private let recipient: Principal
   private let latest: StoredCatalog
 
   /// Returns nil if the transaction's catalog is the latest.
-  init?(of transaction: SQLTransaction, for principal: Principal) throws {
+  init?(of transaction: SQLTransaction, for principal: Principal, recipient: String) throws {
     guard try !transaction.isCatalogKnownToBeLatest(), let location = try transaction.catalogLocation() else {
       return nil
     }
@@ -35,6 +38,7 @@ package final class SupersededDefinitions {
       : node.autonomously { try CatalogReader(location.table, in: $0, node).loadCommitted(transaction.database) }
     self.transaction = transaction
     self.principal = principal
+    self.recipient = recipient == principal.name ? principal : Principal(recipient, in: principal.policy)
     policy = principal.policy
   }
 
@@ -56,25 +60,37 @@ package final class SupersededDefinitions {
 
   private func isSuperseded(_ requirement: Requirement) -> Bool {
     let user = requirement.role.map { Principal($0, in: policy) } ?? principal
-    guard let oid = requirement.object.oid, !user.isSuperuser else { return false }
+    guard let oid = requirement.object.oid else { return false }
     guard requirement.object.kind != .schema else {
       // Until the first grant, the privileges on a schema follow from the owner in its descriptor.
-      guard isShared(oid), let schema = latest.schema(oid) else { return false }
+      guard !user.isSuperuser, isShared(oid), let schema = latest.schema(oid) else { return false }
       return !user.meets(
         Requirement(object: Securable(schema, in: transaction.database), privileges: requirement.privileges))
     }
     guard let (old, found) = versions(of: oid, for: user) else { return false }
     guard let new = found, new.owner == old.owner, new.identity.schema == old.identity.schema else { return true }
     if case .view = old { return latest.row(of: oid) != transaction.stored.row(of: oid) }
+    if requirement.privileges.contains(.select), hasLostTableBelow(old, new) { return true }
     return requirement.columns?.selected.isDisjoint(with: Self.droppedColumns(of: old, in: new)) == false
   }
 
-  /// Returns a relation at the snapshot and now. Returns nil if the role may use the old version in any case.
+  /// Whether the old version has the rows of a partition or a child that is now outside it. Dropping one only deletes rows.
+  private func hasLostTableBelow(_ old: Relation, _ new: Relation) -> Bool {
+    guard case .table(let before) = old, case .table(let after) = new else { return false }
+    let remaining = Set(latest.tables(below: after).map(\.oid))
+    return transaction.stored.tables(below: before).contains {
+      !remaining.contains($0.oid) && isShared($0.oid) && latest.relation($0.oid) != nil
+    }
+  }
+
+  /// Returns a relation at the snapshot and now. Returns nil if the role and the recipient may use the old version in any case.
   private func versions(of oid: OID, for user: Principal) -> (old: Relation, new: Relation?)? {
     guard isShared(oid), let old = transaction.stored.relation(oid) else { return nil }
     let new = latest.relation(oid)
-    let ownsBoth = [old, new ?? old].allSatisfy { user.inherits($0.owner, in: transaction.database.oid) }
-    return ownsBoth ? nil : (old, new)
+    let isExempt = [user, recipient].allSatisfy { role in
+      role.isSuperuser || [old, new ?? old].allSatisfy { role.inherits($0.owner, in: transaction.database.oid) }
+    }
+    return isExempt ? nil : (old, new)
   }
 
   /// Whether the latest catalog knows an object better than the transaction does.

@@ -31,6 +31,8 @@ package final class SessionIdentity {
   package var sessionUser: String { settings.current.sessionUser ?? loginUser }
   /// The role whose privileges apply.
   package var user: String { statements.current.actingOwner ?? settings.current.role ?? loginUser }
+  /// The role that is current outside the code that acts as an owner.
+  var outerUser: String { settings.current.role ?? loginUser }
   /// False for the node's own sessions, including those of the row API.
   package var hasClient: Bool { processID != 0 }
 }
