@@ -200,6 +200,36 @@ class Routing(Case):
         self.cluster.wait(lambda: len(self.listing(table.on("hashes"))) == 3, "the bounds between hashes are shown")
         self.cluster.wait(lambda: self.redirected_ranges(table.on("hashes"), 1) == [None] * 2, "a redirect has no range")
 
+    def test_a_writer_sees_the_keys_between_shards_only_if_it_can_read_them(self):
+        self.database.create("typed_log")
+        self.sql.execute(f"create table plain_log {COLUMNS}")
+
+        def ranges(table):
+            found = []
+            for node in (1, 2, 3):
+                try:
+                    table.via(node).using({"fs-route": "direct"}).put(100, 1)
+                except Problem as problem:
+                    self.assertEqual(problem.status, 421, problem)
+                    found.append(problem.json.get("shard"))
+            return found
+
+        for name in ("typed_log", "plain_log"):
+            with self.subTest(name):
+                table = self.client.on(name).using(self.ada)
+                self.sql.execute(f"grant insert, update on {name} to ada")
+                self.assertEqual(len(self.listing(table)), 1)
+                if "colocation" in self.listing(table)[0]:
+                    self.database.detach(name)
+                self.database.split(name, 0, 100)
+                self.database.spread_leaders(name)
+                self.cluster.wait(lambda: sum(map(bool, ranges(self.client.on(name)))) == 2, "the other nodes redirect")
+                self.fails("forbidden", table.call, "GET", f"/v1/shards?table={name}")
+                self.assertFalse(any(ranges(table)))
+                self.sql.execute(f"grant select on {name} to ada")
+                self.assertEqual(len(self.listing(table)), 2)
+                self.cluster.wait(lambda: sum(map(bool, ranges(table))) == 2, "a redirect has the shard's range")
+
     def test_a_watch_follows_a_rewrite_until_its_privilege_is_revoked(self):
         self.shop.execute(f"create table watched {COLUMNS}; grant select on watched to ada")
         context = ssl.create_default_context(cafile=f"{self.cluster.path}/ca/nodes.pem")

@@ -13,22 +13,31 @@ package struct ShardLocator {
     onLane { $0.route(to: stored.id, at: key) } ?? .here
   }
 
-  /// Any privilege on the table suffices, unless the bounds of its shards would show keys that policies or column privileges hide.
+  /// Any privilege on the table suffices, unless the bounds of its shards would show keys that the role cannot read.
   package func showsShards(of table: TableDescriptor, in database: DatabaseDescriptor, to principal: Principal) -> Bool
   {
     if showsKeys(of: table, in: database, to: principal) { return true }
     let object = Securable(.table(table), in: database)
-    guard principal.meets(TableGate.connection(to: database)), !principal.privileges(onAnyColumnOf: object).isEmpty,
-      let stored = node.directory.table(named: table.storage)
-    else { return false }
-    return onLane { $0.isSplitAtKey(stored) } == false
+    return principal.meets(TableGate.connection(to: database)) && !principal.privileges(onAnyColumnOf: object).isEmpty
+      && hasNoKeyAsBound(table.storage)
+  }
+
+  /// Like `showsShards(of:in:to:)`, for typed storage that has no descriptor.
+  package func showsShards(ofTypedStorage name: String, to principal: Principal) -> Bool {
+    principal.hasAnyPrivilege(onTypedStorage: name)
+      && (TableGate(typedStorage: name).requirements(.select, on: .whole).allSatisfy(principal.meets)
+        || hasNoKeyAsBound(name))
   }
 
   /// Returns whether a role may see the bounds of a table's shards, whatever they are.
   package func showsKeys(of table: TableDescriptor, in database: DatabaseDescriptor, to principal: Principal) -> Bool {
     principal.meets(TableGate.connection(to: database))
-      && !principal.privileges(on: Securable(.table(table), in: database)).isEmpty
+      && principal.privileges(on: Securable(.table(table), in: database)).contains(.select)
       && principal.policies(of: table, in: database.oid) == nil
+  }
+
+  private func hasNoKeyAsBound(_ storage: String) -> Bool {
+    node.directory.table(named: storage).flatMap { stored in onLane { $0.isSplitAtKey(stored) } } == false
   }
 
   private func onLane<Result>(_ call: (any LocalSession) -> Result) -> Result? {

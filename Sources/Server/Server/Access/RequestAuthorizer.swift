@@ -202,7 +202,24 @@ final class RequestAuthorizer {
     guard !caller.isAdministrator else { return nil }
     let principal = access.lease.principal(caller.user)
     if AccessRule.shardObservers.contains(where: principal.has) { return nil }
-    return isNamedStorage && principal.hasAnyPrivilege(onTypedStorage: table) ? nil : caller.user
+    guard isNamedStorage, principal.hasAnyPrivilege(onTypedStorage: table) else { return caller.user }
+    return TableGate(typedStorage: table).requirements(.select, on: .whole).allSatisfy(principal.meets)
+      ? nil : caller.user
+  }
+
+  /// Removes the bounds from a redirection to a shard of typed storage, unless the caller may read its keys. The node redirects such a
+  /// call without knowing its role. For other storage, a session has decided.
+  @inline(never) func hideBounds(in reply: inout Reply, _ handle: StreamHandle, _ connection: Connection) {
+    guard let redirection = reply.problem?.redirection, let shard = redirection.shard else { return }
+    if let table = node.catalog.table(of: shard) {
+      if StorageName.isStored(table.name) { return }
+      if let view = connection.transport.session?.request(handle), identities.problem(view, connection) == nil,
+        uncheckedViewer(of: table.name, isNamedStorage: true, view, connection) == nil
+      {
+        return
+      }
+    }
+    reply.problem?.redirection = Redirection(shard: nil, epoch: redirection.epoch)
   }
 
   /// Returns why a stream that has begun must end: its credentials or its role are no longer valid, or it has lost a role

@@ -125,7 +125,8 @@ package final class Clients {
       node: parts.node, clock: clock, limits: limits, counters: counters, connections: connections,
       admission: admission, replies: replies, scans: scans, watches: watches, feeds: feeds, names: names,
       dispatcher: dispatcher,
-      calls: calls, uploads: LargeUploads(access: access, identities: identities, memory: parts.sql.memory))
+      calls: calls, uploads: LargeUploads(access: access, identities: identities, memory: parts.sql.memory),
+      authorizer: authorizer)
     connections.bodies.chargeLargeBody = { [memory = parts.sql.memory] in memory.overdraw($0) }
     arrivals = PeerArrivals(
       hello: parts.hello, node: parts.node, inbox: parts.inbox, lanes: lanes, log: log, connections: connections,

@@ -27,11 +27,13 @@ final class HTTPHandler {
   private let calls: CallHandler
   private let uploads: LargeUploads
   private let names: NameService
+  private let authorizer: RequestAuthorizer
 
   init(
     node: Node, clock: TurnClock, limits: EdgeLimits, counters: EdgeCounters, connections: ConnectionTable,
     admission: AdmissionController, replies: ReplyWriter, scans: ScanHandler, watches: ShardWatchHandler,
-    feeds: FeedHandler, names: NameService, dispatcher: RouteDispatcher, calls: CallHandler, uploads: LargeUploads
+    feeds: FeedHandler, names: NameService, dispatcher: RouteDispatcher, calls: CallHandler, uploads: LargeUploads,
+    authorizer: RequestAuthorizer
   ) {
     self.node = node
     self.clock = clock
@@ -47,6 +49,7 @@ final class HTTPHandler {
     self.calls = calls
     self.uploads = uploads
     self.names = names
+    self.authorizer = authorizer
   }
 
   private var now: Instant { clock.now }
@@ -120,6 +123,13 @@ final class HTTPHandler {
     }
     // A feed's request mostly waits for changes.
     if reply.page == nil { counters.latencies[Int(request.kind.rawValue)].record(now - request.startedAt) }
+    if reply.problem?.redirection == nil { deliver(reply, to: request) } else { redirect(request, with: reply) }
+  }
+
+  @inline(never) private func redirect(_ request: PendingRequest, with original: Reply) {
+    guard let connection = connections.slots[Int(request.slot)], connection.number == request.connection else { return }
+    var reply = original
+    if !request.isUnrestricted { authorizer.hideBounds(in: &reply, request.stream, connection) }
     deliver(reply, to: request)
   }
 

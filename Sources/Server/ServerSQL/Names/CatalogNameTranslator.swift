@@ -109,16 +109,16 @@ extension TableArgument {
         throw Self.unavailable
       }
       let principal = Principal(user, in: policy)
+      let locator = ShardLocator(session.node)
       let isShown = relation.map {
-        $0.table.storage == storage
-          && ShardLocator(session.node).showsShards(of: $0.table, in: $0.database, to: principal)
+        $0.table.storage == storage && locator.showsShards(of: $0.table, in: $0.database, to: principal)
       }
-      if let storage, isShown ?? principal.hasAnyPrivilege(onTypedStorage: storage) { return storage }
+      if let storage, isShown ?? locator.showsShards(ofTypedStorage: storage, to: principal) { return storage }
       session.access.audit(SQLError(.insufficientPrivilege, "permission denied for the shards of table \(name)"))
       throw Problem(
         .forbidden,
         "This request requires the role pg_monitor or fs_backup, or a privilege on table \(name). If the table is split "
-          + "by key, the privilege must cover all its rows and columns.")
+          + "by key, the role must be able to read all its rows and columns.")
     case .key(let path, let shard):
       session.node.startStatementTimer(timeout: timeout)
       guard let catalog = try? session.node.readRetention() else { throw Self.unavailable }
