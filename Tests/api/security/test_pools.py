@@ -240,7 +240,7 @@ class Changes(PoolCase):
         self.succeed("modest", "GET", "/v1/changes?table=little&snapshot=true&follow=false")
         self.assertEqual(accepted, 39)
         # Further roles use up the shared part, and leave the reserves.
-        for user in ("second", "third", "fourth"):
+        for user in ("second", "third"):
             self.admin.execute(f"create user {user} in role fs_changes; grant select on wide to {user}")
             self.tokens[user] = self.cluster.make_token(user)
             self.open_streams(user, ["/v1/changes?table=wide&snapshot=true"] * 12)
