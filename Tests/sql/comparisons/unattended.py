@@ -60,8 +60,11 @@ def take_ranks(session, numbers):
     """Returns the highest role as which each cell's code has run since the last call, by the cell's number."""
     query = "select n, pg_sequence_last_value(('m.seen' || n)::regclass) from unnest(%s::int[]) n"
     seen = {number: RANKS[rank - 1] for number, rank in session.execute(query, [list(numbers)]) if rank}
-    session.execute("select setval(('m.seen' || n)::regclass, 1, false) from unnest(%s::int[]) n", [list(seen)])
-    return seen
+    while True:
+        # A leader that a busy machine has stalled can leave the outcome unknown.
+        with contextlib.suppress(psycopg.errors.SerializationFailure):
+            session.execute("select setval(('m.seen' || n)::regclass, 1, false) from unnest(%s::int[]) n", [list(seen)])
+            return seen
 
 
 def delete_as_client(session, cells):
