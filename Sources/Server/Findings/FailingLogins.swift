@@ -10,10 +10,11 @@ struct FailingLogins: Decodable {
   func finding(on node: String) -> Finding {
     let names = roles.map { $0.debugDescription }.joined(separator: ", ")
     let users = roles.isEmpty ? "names that no role has" : "\(roles.count == 1 ? "role" : "roles") \(names)"
-    let refusals = unchecked == 0 ? "" : " They arrive so fast that \(unchecked) further logins were refused unchecked."
+    let rejections =
+      unchecked == 0 ? "" : " They arrive so fast that \(unchecked) further logins were refused unchecked."
     return Finding(
       kind: .failedLogins, nodes: [node],
-      cause: "\(failures) logins from \(address) have failed on \(node), for \(users)." + refusals,
+      cause: "\(failures) logins from \(address) have failed on \(node), for \(users)." + rejections,
       remedy: "Find the client at that address or behind that proxy, and correct its password or block it.")
   }
 }

@@ -1,4 +1,4 @@
-"""Tests what stays possible under each authority, and how a refusal is reported (Docs/Internals/Authority.md).
+"""Tests what stays possible under each authority, and how a rejection is reported (Docs/Internals/Authority.md).
 
 Tests/sql/comparisons/rights.py tries every place for code in every context.
 """

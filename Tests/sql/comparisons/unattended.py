@@ -248,10 +248,10 @@ class Matrix:
         wanted = [] if may_refuse_all else self.must_run(self.leases[key], is_trusted)
         return self.outcome(key, wanted, is_trusted) + [
             f"{cell} is refused with: {cause}" for cell, cause in self.pending_leases(key).items()
-            if cause and (cell in wanted or not (key == AUTHORS_LEASE or self.is_refusal(cause)))]
+            if cause and (cell in wanted or not (key == AUTHORS_LEASE or self.is_rejection(cause)))]
 
     @staticmethod
-    def is_refusal(cause):
+    def is_rejection(cause):
         return re.search("would give role|cannot run as role", cause)
 
     def detach(self, key):

@@ -71,12 +71,12 @@ final class RetentionAdmission {
     guard applied.allows(claimant) else {
       // This lane may have yet to learn that the role can use a reserve, so a role that holds nothing should retry.
       let code: Rejection.Code = applied.held(by: claimant) == 0 ? .overloaded : .tooLarge
-      throw Rejection(code, applied.refusal(of: claimant, ErrorCode(code), remedy: remedy).detail)
+      throw Rejection(code, applied.rejection(of: claimant, ErrorCode(code), remedy: remedy).detail)
     }
     removeAppliedClaims()
     var pool = applied
     for claim in proposed where claim.resource == resource { pool.add(1, for: claim.claimant) }
-    // Some of these claims may fail, or be counted twice, so this refusal is not final.
+    // Some of these claims may fail, or be counted twice, so this rejection is not final.
     guard pool.allows(claimant) else {
       throw Rejection(.overloaded, "Too many \(pool.limit.unit) are being created at once. Retry.")
     }

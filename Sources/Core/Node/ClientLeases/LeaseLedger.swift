@@ -109,7 +109,7 @@ final class LeaseLedger {
         .tooLarge, "A role has at most \(ClientLeaseLimits.leasesOfOwnerMax) leases. Revoke some, or share a lease.")
     }
     guard pool.take(for: claimant) else {
-      throw pool.refusal(of: claimant, .tooLarge, remedy: "Revoke some, or share a lease.")
+      throw pool.rejection(of: claimant, .tooLarge, remedy: "Revoke some, or share a lease.")
     }
   }
 

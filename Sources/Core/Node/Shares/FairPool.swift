@@ -105,7 +105,7 @@ package struct FairPool {
   }
 
   /// Explains why a claimant may take no more. `remedy` is a complete sentence.
-  package func refusal(of claimant: Claimant, _ code: ErrorCode, remedy: String) -> Problem {
+  package func rejection(of claimant: Claimant, _ code: ErrorCode, remedy: String) -> Problem {
     let held = held(by: claimant)
     guard held > 0 else {
       return Problem(code, "Other roles hold all \(limit.unit). `fscluster status` names the role that holds the most.")

@@ -117,7 +117,7 @@ package final class WatchHub {
   /// Returns why another watcher of this claimant cannot be accepted, or nil if it can.
   package func obstacle(toWatcherOf claimant: Claimant) -> Problem? {
     watchers.allows(claimant)
-      ? nil : watchers.refusal(of: claimant, .overloaded, remedy: "Close some, or use another node.")
+      ? nil : watchers.rejection(of: claimant, .overloaded, remedy: "Close some, or use another node.")
   }
 
   /// The readers, including those that are being opened.

@@ -28,7 +28,7 @@ struct CodeGate {
   func check(_ use: CodeUse, chosenBy choosers: [CodeAuthor]) throws {
     let authority = identity.authority
     guard authority.testsCode else { return }
-    if authority.kind == .system, let refusal = Self.neverRuns(use) { throw refusal }
+    if authority.kind == .system, let rejection = Self.neverRuns(use) { throw rejection }
     var authors = choosers
     // With one of these privileges, an author could have the same effect as itself.
     var sufficient: (privileges: Privileges, object: Securable)?
@@ -46,14 +46,14 @@ struct CodeGate {
     case .builtIn, .read: break
     }
     for author in authors {
-      guard case .role(let name) = author else { throw refusal(of: use, by: author) }
+      guard case .role(let name) = author else { throw rejection(of: use, by: author) }
       guard !isTrusted(name, under: authority) else { continue }
       func allows(_ policy: AccessPolicy) -> Bool {
         let principal = Principal(name, in: policy)
         return principal.canSetRole(identity.user)
           || sufficient.map { !principal.privileges(on: $0.object).isDisjoint(with: $0.privileges) } == true
       }
-      guard try allows(access.policy()) || allows(access.currentPolicy()) else { throw refusal(of: use, by: author) }
+      guard try allows(access.policy()) || allows(access.currentPolicy()) else { throw rejection(of: use, by: author) }
     }
   }
 
@@ -81,7 +81,7 @@ struct CodeGate {
     }
   }
 
-  private func refusal(of use: CodeUse, by author: CodeAuthor) -> SQLError {
+  private func rejection(of use: CodeUse, by author: CodeAuthor) -> SQLError {
     let subject = Self.subject(of: use)
     guard case .role(let name) = author else {
       return SQLError(

@@ -129,7 +129,7 @@ struct LoginThrottle {
   }
 
   /// Records an attempt that was refused without a check.
-  mutating func noteRefusal(of attempt: LoginAttempt) { sources[attempt.address]?.report.unchecked += 1 }
+  mutating func noteRejection(of attempt: LoginAttempt) { sources[attempt.address]?.report.unchecked += 1 }
 
   /// Returns the addresses that fail repeatedly, with the most failures first.
   func reports(at now: Instant) -> [Report] {

@@ -116,7 +116,7 @@ package final class Passwords {
   private func obstacle(to attempt: LoginAttempt) -> Outcome? {
     if logins.withThrottle({ $0.mayCheck(attempt, at: now) }) { return nil }
     if now < attempt.start + LoginThrottle.waitMax, waiting.add(attempt) { return .pending }
-    logins.withThrottle { $0.noteRefusal(of: attempt) }
+    logins.withThrottle { $0.noteRejection(of: attempt) }
     return .throttled
   }
 

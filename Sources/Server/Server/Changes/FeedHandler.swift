@@ -62,7 +62,7 @@ final class FeedHandler {
     _ session: ServerSession
   ) {
     if case let pool = pool, !pool.allows(claimant) {
-      let problem = pool.refusal(of: claimant, .overloaded, remedy: "Close some, or use another node.")
+      let problem = pool.rejection(of: claimant, .overloaded, remedy: "Close some, or use another node.")
       return replies.respond(problem, to: handle, session)
     }
     if let problem = submitter.overload(.scan, connection) { return replies.respond(problem, to: handle, session) }

@@ -108,7 +108,7 @@ final class ShardWatchHandler {
   ) {
     if let problem = availability.endOfService { return replies.respond(problem, to: handle, session) }
     guard pool.take(for: claimant) else {
-      let problem = pool.refusal(of: claimant, .overloaded, remedy: "Close some, or use another node.")
+      let problem = pool.rejection(of: claimant, .overloaded, remedy: "Close some, or use another node.")
       return replies.respond(problem, to: handle, session)
     }
     replies.count(status: 200)

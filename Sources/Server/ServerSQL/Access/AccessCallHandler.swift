@@ -68,7 +68,7 @@ final class AccessCallHandler {
       return serve(engine, fiber, user, .milliseconds(timeout))
     }
     let claimant = identities.claimant(view, connection)
-    if let problem = statements.refusal(of: claimant) { return replies.respond(problem, to: handle, session) }
+    if let problem = statements.rejection(of: claimant) { return replies.respond(problem, to: handle, session) }
     let hasStarted = sql.call(.statement, for: owner, work) { [lanes, statements] reply in
       statements.noteFinished(of: claimant)
       lanes.respond(reply, to: request)

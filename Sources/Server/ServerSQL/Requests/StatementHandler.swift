@@ -70,7 +70,7 @@ final class StatementHandler {
       return replies.respond(problem, to: handle, session)
     }
     let claimant = identities.claimant(view, connection)
-    if let problem = refusal(of: claimant) { return replies.respond(problem, to: handle, session) }
+    if let problem = rejection(of: claimant) { return replies.respond(problem, to: handle, session) }
     let timeout: UInt64
     switch scheduler.admit(
       .statement(bytes: view.body.count),
@@ -108,8 +108,8 @@ final class StatementHandler {
   }
 
   /// Returns nil if another statement of this claimant may start.
-  func refusal(of claimant: Claimant) -> Problem? {
-    pool.allows(claimant) ? nil : pool.refusal(of: claimant, .overloaded, remedy: "Retry when some have ended.")
+  func rejection(of claimant: Claimant) -> Problem? {
+    pool.allows(claimant) ? nil : pool.rejection(of: claimant, .overloaded, remedy: "Retry when some have ended.")
   }
 
   func noteStarted(of claimant: Claimant) { pool.add(1, for: claimant) }

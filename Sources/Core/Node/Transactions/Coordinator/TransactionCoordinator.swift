@@ -72,7 +72,7 @@ final class TransactionCoordinator {
         result.flatMap { timestamp in
           guard pool.allows(claimant) else {
             lane.statistics.overloaded += 1
-            return .failure(pool.refusal(of: claimant, .overloaded, remedy: "End some, or use another node."))
+            return .failure(pool.rejection(of: claimant, .overloaded, remedy: "End some, or use another node."))
           }
           return .success(
             add(timestamp, user: user, for: claimant, isolation, isReadOnly: isReadOnly, firstNewTable: firstNewTable))
