@@ -11,6 +11,7 @@ import pathlib
 import re
 import subprocess
 import threading
+import time
 
 import psycopg
 
@@ -49,22 +50,31 @@ def shadows():
     return "; ".join([*statements, "reset role"])
 
 
+def execute(session, statement, parameters=None):
+    """Repeats a statement while a busy machine causes elections or overload."""
+    end = time.monotonic() + WAIT_SECONDS
+    while True:
+        try:
+            return session.execute(statement, parameters)
+        except (psycopg.errors.SerializationFailure, psycopg.errors.InsufficientResources):
+            if time.monotonic() > end:
+                raise
+            time.sleep(0.3)
+
+
 def execute_all(session, scripts):
     """Runs many short scripts in few transactions."""
     scripts = list(scripts)
     for start in range(0, len(scripts), 20):
-        session.execute("; ".join(scripts[start:start + 20]))
+        execute(session, "; ".join(scripts[start:start + 20]))
 
 
 def take_ranks(session, numbers):
     """Returns the highest role as which each cell's code has run since the last call, by the cell's number."""
     query = "select n, pg_sequence_last_value(('m.seen' || n)::regclass) from unnest(%s::int[]) n"
-    seen = {number: RANKS[rank - 1] for number, rank in session.execute(query, [list(numbers)]) if rank}
-    while True:
-        # A leader that a busy machine has stalled can leave the outcome unknown.
-        with contextlib.suppress(psycopg.errors.SerializationFailure):
-            session.execute("select setval(('m.seen' || n)::regclass, 1, false) from unnest(%s::int[]) n", [list(seen)])
-            return seen
+    seen = {number: RANKS[rank - 1] for number, rank in execute(session, query, [list(numbers)]) if rank}
+    execute(session, "select setval(('m.seen' || n)::regclass, 1, false) from unnest(%s::int[]) n", [list(seen)])
+    return seen
 
 
 def delete_as_client(session, cells):
@@ -178,7 +188,7 @@ class Matrix:
         """Returns the cells whose root table still has the row."""
         cells = list(cells or self.cells)
         query = " union all ".join(f"select {cell.number} from {cell.root} where k = {key}" for cell in cells)
-        numbers = {number for number, in self.session.execute(query)}
+        numbers = {number for number, in execute(self.session, query)}
         return [cell for cell in cells if cell.number in numbers]
 
     def escalations(self, must_run=(), allowed=(AUTHOR,)):
