@@ -249,6 +249,18 @@ class Escalations(Attacks, unittest.TestCase):
                 self.database.client.call("POST", f"{lease}/renew")
         self.check_ended_leases(leases)
 
+    def test_a_lease_does_not_take_a_change_of_owner_as_consent(self):
+        for attack in ON_LEASES:
+            eve = f"eve_{attack}_reassigned"
+            with self.subTest(attack):
+                self.execute(ATTACKER, eve)
+                lease = self.prepare_lease(eve, attack, "1h")
+                with self.assertRaisesRegex(psycopg.errors.ObjectInUse, f'has rows in table "{eve}"'):
+                    self.execute("reassign owned by {eve} to admin", eve)
+                self.execute("drop schema {eve} cascade; reassign owned by {eve} to admin", eve)
+                retrying(self.database.client.call, "DELETE", lease)
+                self.assertEqual((self.superusers([eve]), self.execute("table public.{eve}", eve)), ([], []))
+
     def test_statistics_cannot_store_code(self):
         with self.assertRaises(psycopg.errors.FeatureNotSupported):
             self.execute("""create function same(x int) returns int immutable language plpgsql as 'begin return x; end';

@@ -66,7 +66,7 @@ class Case(unittest.TestCase):
             matrix.await_polls()
             problems += [f"expiry: {problem}" for problem in matrix.escalations()]
             matrix.stop_expiry()
-            # Another role's lease may now run the code, as that role's own DELETE would (Docs/Decisions/0256).
+            # Another role's lease would have prevented the change of owner (test_escalations.py).
             matrix.revoke(unattended.AUTHORS_LEASE)
             problems += [f"the author's lease: {problem}" for problem in matrix.await_leases(unattended.AUTHORS_LEASE, may_refuse_all=True)]
             matrix.detach(unattended.AUTHORS_LEASE)

@@ -66,17 +66,18 @@ struct ExpiryEditor {
     let changed = exchange(&changes.expiry.formerOwners, with: [])
     try editor.refresh()
     let catalog = editor.names.catalog
-    let expiring = catalog.stored.tablesWithExpiry.filter { $0.expiryColumn != nil }
-    guard !expiring.isEmpty else { return }
     let policy = try editor.access.currentPolicy()
-    let raised: [OID] = changed.compactMap { oid, former in
-      catalog.stored.ownerOfCode(oid).flatMap { Principal(former, in: policy).canSetRole($0) ? nil : oid }
+    let raised: [RaisedCode] = changed.compactMap { oid, former in
+      let code = RaisedCode(oid: oid, formerOwner: Principal(former, in: policy))
+      return catalog.stored.ownerOfCode(oid).flatMap { code.formerOwner.canSetRole($0) ? nil : code }
     }
-    for table in expiring where !raised.isEmpty {
+    guard !raised.isEmpty else { return }
+    try LeaseConsent(editor).check(raised)
+    for table in catalog.stored.tablesWithExpiry where table.expiryColumn != nil {
       let reached = catalog.objects(reachedByDeletingFrom: table.oid)
       editor.statement.charge(work: 64 * reached.count)
       let ancestors: [OID] = catalog.stored.ancestors(of: table).map { $0.oid }
-      guard raised.contains(where: { reached.contains($0) || ancestors.contains($0) }) else { continue }
+      guard raised.contains(where: { reached.contains($0.oid) || ancestors.contains($0.oid) }) else { continue }
       try setColumn(nil, of: table.oid, isPaused: editor.node.isFinalized(at: .fourth))
       try editor.refresh()
       let column = table.expiryColumn.map { Quoting.identifier(table.column($0).name) } ?? ""
