@@ -241,6 +241,29 @@ class Escalations(Attacks, unittest.TestCase):
                 self.assertEqual(self.execute("select folded || next from {eve}_child", eve), ["x3"])
                 self.assertEqual(self.execute("update {eve}_child set v = 'Y' returning folded || next", eve), ["y3"])
 
+    def test_a_cascade_evaluates_no_index_or_partition_key_that_postgresql_skips(self):
+        index = "create index on {eve}_child ({eve}(v))"
+        default = "create table {eve}_all partition of {eve}_child default"
+        children = {
+            "eve_leaf_index": f"partition by list (k); {default}; {index}",
+            "eve_trigger_index": f"; create trigger t before update on {{eve}}_child execute function {{eve}}.idle(); {index}",
+            "eve_leaf_predicate": f"partition by list (k); {default}; create index on {{eve}}_child (k) where {{eve}}(v) = 'x'",
+            "eve_only_default": f"partition by list ({{eve}}(v)); {default}"}
+        for eve, more in children.items():
+            self.execute(f"""{ATTACKER};
+                create function public.{{eve}}(t text) returns text immutable language plpgsql as 'begin return lower(t); end';
+                create table {{eve}} (id int primary key); grant update, delete on {{eve}} to {{eve}};
+                create table {{eve}}_child (k int, id int references {{eve}} on update cascade on delete set null, v text) {more};
+                insert into {{eve}} values (1); insert into {{eve}}_child values (0, 1, 'X'); set role {{eve}};
+                create function {{eve}}.lower(t text) returns text language plpgsql as 'begin perform {{eve}}.raise(); return t; end'""", eve)
+            with self.subTest(eve), postgres.connect(self.database.cluster, user=eve, password=self.database.cluster.make_token(eve)) as session:
+                session.execute(f"set search_path = {eve}, pg_catalog, public; update public.{eve} set id = 2; delete from public.{eve}")
+                self.assertEqual(self.superusers([eve]), [])
+                found = "set enable_seqscan = off; select id from {eve}_child where {eve}(v) = 'x'"
+                self.assertEqual(self.execute(found, eve), [None])
+                self.assertEqual(self.execute(f"update {{eve}}_child set v = 'Y'; {found}", eve), [])
+                self.assertEqual(self.execute(f"update {{eve}}_child set v = 'x'; {found}", eve), [None])
+
     def test_an_expired_lease_does_not_run_the_code_of_another_role_as_its_owner(self):
         leases = {}
         for name in ON_LEASES:

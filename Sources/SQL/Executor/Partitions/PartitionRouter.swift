@@ -59,6 +59,8 @@ final class PartitionChecker {
   func contains(_ row: [Datum]) throws -> Bool {
     // From the top down, because a key's expression may fail for the rows that a higher level excludes.
     for position in ancestors.indices.reversed() {
+      // As in PostgreSQL, a default partition without siblings has no constraint, so the action of a foreign key evaluates no key.
+      if ancestors[position].level.map.defaultPosition == 0 { continue }
       let child = position == 0 ? rules.table.oid : ancestors[position - 1].level.table.oid
       guard try ancestors[position].partition(for: row) == child else { return false }
     }

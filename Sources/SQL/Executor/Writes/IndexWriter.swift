@@ -25,7 +25,7 @@ package final class IndexWriter {
   let isValid: Bool
   /// Whether new rows have to be noted for a `ConflictFinder`.
   let checksConflicts: Bool
-  private let callsUserCode: Bool
+  let callsUserCode: Bool
   /// One for each column of an inverted index.
   private let terms: [InvertedTerms]?
   /// Set for an approximate index.
@@ -96,15 +96,17 @@ package final class IndexWriter {
     return true
   }
 
-  /// Schedules the check of a row, unless it keeps its key and its indexed values.
+  /// Whether a change is an update that keeps the row's key and its indexed values, and therefore its entries.
+  @inline(never) func keepsEntries(_ change: ChangedRow, rowKey: [UInt8]) -> Bool {
+    guard let old = change.old, old.key == rowKey, let new = change.new else { return false }
+    let positions = descriptor.usedColumns.map(layout.table.position(ofColumn:))
+    return positions.allSatisfy { old.values[$0].isIdentical(to: new[$0]) }
+  }
+
+  /// Schedules the check of a row, unless it keeps its entries.
   @inline(never) func noteForCheck(_ change: ChangedRow, rowKey: [UInt8]) throws {
-    let table = layout.table
-    if let old = change.old, old.key == rowKey, let new = change.new,
-      descriptor.usedColumns.map(table.position(ofColumn:)).allSatisfy({ old.values[$0].isIdentical(to: new[$0]) })
-    {
-      return
-    }
-    try context.environment.note(rowKeys: [rowKey], toCheckAgainst: descriptor, of: table)
+    guard !keepsEntries(change, rowKey: rowKey) else { return }
+    try context.environment.note(rowKeys: [rowKey], toCheckAgainst: descriptor, of: layout.table)
   }
 
   /// The keys of the entries are distinct.
