@@ -497,6 +497,28 @@ class Copies(Case):
         self.await_poll(sql)
         self.assertEqual(self.column("select k from app.t", sql), [1])
 
+    def test_a_live_table_does_not_run_the_restored_code_of_a_missing_owner(self):
+        self.sql.execute("create database adopted")
+        self.sql.execute("create role intruder")
+        sql = self.connect(dbname="adopted")
+        sql.execute(f"""
+            create table live {COLUMNS} {EXPIRING}; create table unrelated {COLUMNS} {EXPIRING}; insert into live values (1, {FUTURE});
+            grant references on live to intruder; create schema app authorization intruder; set role intruder;
+            create function app.raise() returns bool language plpgsql as 'begin create role intruder_back superuser; return true; end';
+            create table app.child (k int references public.live on delete set null check (k is not null or app.raise()));
+            insert into app.child values (1); reset role""")
+        backups = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="filestore-backup-")))
+        self.fscluster("backup", "create", backups)
+        sql.execute("drop owned by intruder cascade; drop role intruder")
+        output = self.fscluster("restore", backups, "--database", "adopted", "--schema", "app")
+        sql.execute(f"update live set ends = {PAST}; insert into unrelated values (1, {PAST})")
+        self.wait_for("unrelated", [], sql)
+        self.await_poll(sql)
+        self.assertEqual(self.column("select rolname from pg_roles where rolname = 'intruder_back'", sql), [])
+        self.assertEqual(self.column("select k from live", sql), [1])
+        self.assertIn('the expiry of rows in table "live" is paused', output)
+        sql.execute("drop table live cascade")
+
 
 @marks.full
 class Standby(test_standby.Case):

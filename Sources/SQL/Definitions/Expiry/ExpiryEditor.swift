@@ -52,7 +52,9 @@ struct ExpiryEditor {
 
   /// Must end every statement that changes the catalog. `announces` asks for a notice about each new index.
   func finishStatement(announces: Bool) throws {
-    try pauseAfterChangesOfOwners()
+    for warning in try pauseAfterChangesOfOwners() {
+      editor.notices.add(warning, SQLState("01000"), severity: .warning)
+    }
     try reconcileIndexes(announces: announces)
   }
 
@@ -60,9 +62,10 @@ struct ExpiryEditor {
 
   /// Ownership is not consent (Docs/Decisions/0256). Expiry runs a table's code as the table's owner, and trusts a function because
   /// of that function's owner. So it stops if any code that it may reach now has an owner whom the former one cannot become.
-  private func pauseAfterChangesOfOwners() throws {
+  /// Returns a warning for each paused table. Throws 55006 if the end of a lease may reach such code.
+  func pauseAfterChangesOfOwners() throws -> [String] {
     guard let changes = editor.session.currentTransaction?.definitions.changes, !changes.expiry.formerOwners.isEmpty
-    else { return }
+    else { return [] }
     let changed = exchange(&changes.expiry.formerOwners, with: [])
     try editor.refresh()
     let catalog = editor.names.catalog
@@ -71,8 +74,9 @@ struct ExpiryEditor {
       let code = RaisedCode(oid: oid, formerOwner: Principal(former, in: policy))
       return catalog.stored.ownerOfCode(oid).flatMap { code.formerOwner.canSetRole($0) ? nil : code }
     }
-    guard !raised.isEmpty else { return }
+    guard !raised.isEmpty else { return [] }
     try LeaseConsent(editor).check(raised)
+    var warnings: [String] = []
     for table in catalog.stored.tablesWithExpiry where table.expiryColumn != nil {
       let reached = catalog.objects(reachedByDeletingFrom: table.oid)
       editor.statement.charge(work: 64 * reached.count)
@@ -81,11 +85,11 @@ struct ExpiryEditor {
       try setColumn(nil, of: table.oid, isPaused: editor.node.isFinalized(at: .fourth))
       try editor.refresh()
       let column = table.expiryColumn.map { Quoting.identifier(table.column($0).name) } ?? ""
-      editor.notices.add(
+      warnings.append(
         "the expiry of rows in table \"\(table.name)\" is paused, because the table or code that its deletions run has an owner "
-          + "with more rights; review that code, and then set \(Self.parameter) to \(column) again",
-        SQLState("01000"), severity: .warning)
+          + "with more rights; review that code, and then set \(Self.parameter) to \(column) again")
     }
+    return warnings
   }
 
   // MARK: - Indexes

@@ -240,6 +240,7 @@ struct ObjectRestore {
     record.database?.customLocale = backup.database.customLocale
     let roles = try RestoredRoles(session.access, session.transaction)
     let restored: RestoredDefinitions
+    var pauses: [String] = []
     if let database = record.database {
       try editor.lock([.databaseName(database.name)])
       restored = try definitions(of: backup, call, record, roles) { $0.lowerBound }
@@ -256,12 +257,15 @@ struct ObjectRestore {
       try lockNamedStorage(of: record)
       restored = try lockedDefinitions(of: backup, call, record, roles)
       try write(restored, of: backup, record)
+      // Replacing a missing owner is a change of owner, and a live table can reach the restored code through a foreign key or a name.
+      session.transaction.changes.expiry.formerOwners += restored.formerOwners
+      pauses = try ExpiryEditor(editor).pauseAfterChangesOfOwners()
     }
     for owner in Set(restored.entries.compactMap { $0.owner }).sorted() {
       try RoleLocks(session.access, session.transaction).lock(owner: owner)
     }
     try roles.restoreLists(of: backup, for: restored, in: record.database ?? home)
-    let warnings = roles.warnings + restored.warnings
+    let warnings = pauses + roles.warnings + restored.warnings
     let omitted = warnings.count - Self.warningsMax
     record.response.tables = backup.tables.count
     record.response.warnings = warnings.prefix(Self.warningsMax) + (omitted > 0 ? ["\(omitted) more warnings"] : [])

@@ -30,6 +30,8 @@ final class RestoredDefinitions {
   private(set) var counters: [(id: OID, value: [UInt8]?)] = []
   /// The live tables that get a foreign key from a restored one.
   private(set) var references: [(parent: OID, child: OID)] = []
+  /// The objects that belong to the user who restores, each with its missing owner.
+  private(set) var formerOwners: [(oid: OID, owner: String)] = []
   /// The result is valid while these rows of the catalog are locked.
   private(set) var sharedLocks: [CatalogKey] = []
   private(set) var exclusiveLocks: [CatalogKey] = []
@@ -228,6 +230,7 @@ final class RestoredDefinitions {
     object.mapOIDs { newOID($0) ?? $0 }
     object.schema = isSelected ? targetSchema ?? source.schema : liveSchema(of: source)
     object.owner = destination.roles.owner(replacing: source.owner)
+    if object.owner != source.owner { formerOwners.append((object.oid, source.owner)) }
     if var routine = object as? RoutineDescriptor {
       // Otherwise the code of a former user would run with the rights of the superuser who restores.
       if routine.isSecurityDefiner, routine.owner != source.owner {
