@@ -272,9 +272,13 @@ package final class SessionAccess {
     }
   }
 
-  /// Checks requirements, and records the accesses that are audited. `statement` has no constants.
+  /// Checks requirements, and records the accesses that are audited. Throws 40001 if a relation that they read has been superseded.
+  /// `statement` has no constants.
   package func authorize(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
     if let unmet = try unmet(requirements) { throw try denial(unmet) }
+    if requirements.contains(where: { $0.privileges.contains(.select) }), let transaction = session.currentTransaction {
+      try checkDefinitions(for: requirements, in: transaction)
+    }
     try recordAccess(requirements, statement: statement())
   }
 
@@ -334,14 +338,14 @@ package final class SessionAccess {
     if let transaction = session.currentTransaction,
       transaction.storage.isolation != .readCommitted || session.nested.innermost?.isReadOnly == true
     {
-      try checkDefinitions(of: plan, in: transaction)
+      try checkDefinitions(for: plan.requirements, in: transaction)
     }
   }
 
   /// Checks that the privileges apply to a plan whose catalog may be much older than they are.
-  @inline(never) private func checkDefinitions(of plan: StatementPlan, in transaction: SQLTransaction) throws {
+  @inline(never) private func checkDefinitions(for requirements: [Requirement], in transaction: SQLTransaction) throws {
     guard let superseded = try supersededDefinitions(evenUnderSamePolicy: false) else { return }
-    do { try superseded.check(plan.requirements) } catch {
+    do { try superseded.check(requirements) } catch {
       let planned = transaction.stored
       throw try session.names().catalog.stored === planned ? error : StaleCatalog()
     }
@@ -352,7 +356,8 @@ package final class SessionAccess {
     if try unmet(plan.requirements) != nil, try session.names().catalog.stored !== planned || session.renewScope() {
       throw StaleCatalog()
     }
-    try authorize(plan.requirements, statement: statement.auditedText(hidesConstants: true))
+    if let unmet = try unmet(plan.requirements) { throw try denial(unmet) }
+    try recordAccess(plan.requirements, statement: statement.auditedText(hidesConstants: true))
   }
 
   /// Whether the instance was cleared for this role under the policy that `policy` would return without a request.

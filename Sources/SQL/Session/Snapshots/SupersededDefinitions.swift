@@ -10,8 +10,10 @@ import FSTables
 ///
 ///     ALTER TABLE staff DROP pay;  GRANT SELECT ON staff TO PUBLIC;
 ///
-/// The same holds if a table has been dropped, moved or given away, if it has lost a partition or a child, or if a view has been
-/// replaced. Only a role that owns both versions of a relation may use the old one. The owner of a view or of a function does not lend
+/// The same holds if a table has been dropped, moved or given away, if it has lost a partition, a child or an attribute of a column's
+/// type, or if a view has been replaced.
+///
+/// Only a role that owns both versions of a relation may use the old one. The owner of a view or of a function does not lend
 /// that exemption to its callers, whose grants were made for the latest definitions too.
 ///
 /// Invariant: the latest catalog is read after the policy, so it has every change that has preceded a grant.
@@ -70,7 +72,7 @@ package final class SupersededDefinitions {
     guard let (old, found) = versions(of: oid, for: user) else { return false }
     guard let new = found, new.owner == old.owner, new.identity.schema == old.identity.schema else { return true }
     if case .view = old { return latest.row(of: oid) != transaction.stored.row(of: oid) }
-    if requirement.privileges.contains(.select), hasLostTableBelow(old, new) { return true }
+    if requirement.privileges.contains(.select), hasLostTableBelow(old, new) || hasLostAttribute(old) { return true }
     return requirement.columns?.selected.isDisjoint(with: Self.droppedColumns(of: old, in: new)) == false
   }
 
@@ -81,6 +83,29 @@ package final class SupersededDefinitions {
     return transaction.stored.tables(below: before).contains {
       !remaining.contains($0.oid) && isShared($0.oid) && latest.relation($0.oid) != nil
     }
+  }
+
+  /// Whether the type of a column contains a composite type that has lost an attribute. The stored values still have that attribute.
+  private func hasLostAttribute(_ old: Relation) -> Bool {
+    var pending = old.columns.map(\.type)
+    var visited: Set<OID> = []
+    while let type = pending.popLast() {
+      guard let oid = type.definition?.object, visited.insert(oid).inserted,
+        let before = transaction.stored.userType(oid)
+      else { continue }
+      switch before.kind {
+      case .composite(let fields):
+        if isShared(oid), case .composite(let remaining)? = latest.userType(oid)?.kind,
+          !Set(fields.map(\.id)).isSubset(of: remaining.map(\.id))
+        {
+          return true
+        }
+        pending += fields.map(\.type)
+      case .domain(let part), .range(let part, _), .multirange(let part): pending.append(part.type)
+      case .enumeration, .unresolved: break
+      }
+    }
+    return false
   }
 
   /// Returns a relation at the snapshot and now. Returns nil if the role and the recipient may use the old version in any case.
