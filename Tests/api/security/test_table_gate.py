@@ -1,5 +1,6 @@
 """Tests that the paths to a table outside SQL's plans apply today's privileges, in the table's own database (Docs/Decisions/0262)."""
 
+import concurrent.futures
 import contextlib
 import json
 import pathlib
@@ -203,6 +204,48 @@ class TableGate(TransactionCase):
                 self.assertRaises(SerializationFailure, session.execute, query)
                 session.execute("rollback")
                 self.assertEqual(session.execute(query).fetchall(), rows)
+
+    def test_old_definitions_cannot_be_copied_into_a_new_table(self):
+        self.sql.execute("""create table original as select 1 as k, 'secret'::text as hidden; create table pruned as table original;
+                            create view masked as table original; create schema copies authorization eve;
+                            create materialized view copies.stored as table masked with no data;
+                            alter materialized view copies.stored owner to eve""")
+        statements = ["create table copies.a as table pruned", "select * into temporary b from masked", "refresh materialized view copies.stored"]
+        sessions = [self.enterContext(postgres.connect(self.cluster, user="eve", password=self.token)) for _ in statements]
+        for session in sessions:
+            session.execute("begin isolation level repeatable read; select from pg_class limit 1")
+        self.sql.execute("""alter table pruned drop hidden; create or replace view masked as select k, ''::text as hidden from original;
+                            grant select on pruned, masked to eve""")
+        for session, statement in zip(sessions, statements):
+            with self.subTest(statement):
+                self.assertRaises(SerializationFailure, session.execute, statement)
+                session.execute("rollback")
+                session.execute(statement)
+        self.assertEqual(sessions[0].execute("select * from copies.a, copies.stored").fetchall(), [(1, 1, "")])
+
+    def test_an_old_snapshot_does_not_show_a_dropped_attribute(self):
+        self.sql.execute("create type person as (age int, hidden text); create type team as (members person[])")
+        old = self.secret_table("teams", "alter table teams add t team; update teams set t = row(array[(1, 'secret')::person])")
+        session = self.enterContext(postgres.connect(self.cluster, user="eve", password=self.token))
+        session.execute("begin isolation level repeatable read; select from pg_class limit 1")
+        self.sql.execute("alter type person drop attribute hidden; grant select on teams to eve")
+        self.fails("forbidden", self.eve.using(old).call, "GET", "/v1/tables/teams/rows/1")
+        self.assertRaises(SerializationFailure, session.execute, "select t from teams")
+        session.execute("rollback")
+        self.assertEqual(session.execute("select t::text from teams").fetchall(), [("({(1)})",)])
+
+    # -- monitoring
+
+    def test_only_a_superuser_sees_the_keys_that_requests_wait_for(self):
+        self.sql.execute("create table awaited (k text primary key); insert into awaited values ('secret'); create role monitor login in role pg_monitor")
+        monitor = self.client.using({"authorization": f"Bearer {self.cluster.make_token('monitor')}"})
+        waiter = self.enterContext(postgres.connect(self.cluster))
+        with concurrent.futures.ThreadPoolExecutor() as pool, self.sql.transaction():
+            self.sql.execute("select from awaited for update")
+            pool.submit(waiter.execute, "delete from awaited")
+            self.cluster.wait(lambda: [wait["key"] for wait in self.database.lock_waits()] == ["secret"], "the deletion waits")
+            waits = [wait for node in NODES for wait in monitor.via(node).call("GET", "/v1/transactions").json["lock_waits"]]
+        self.assertEqual([(wait["table"], wait.get("key")) for wait in waits], [("awaited", None)])
 
     # -- leases
 

@@ -194,6 +194,12 @@ final class RequestAuthorizer {
     return seesAll ? .listSubscriptions(name: nil) : .feed(.listSubscriptions(owner: caller.user))
   }
 
+  /// Whether the report for an authorized request may have the keys of rows. As in the diagnostics, only a superuser gets them.
+  func showsRowKeys(_ view: RequestView, _ connection: Connection) -> Bool {
+    let caller = identities.caller(view, connection)
+    return caller.isAdministrator || access.lease.principal(caller.user).isSuperuser
+  }
+
   /// Returns the user of a request for a table's shards, unless the policy alone allows it. `isNamedStorage` says whether the
   /// name certainly is that of the table's storage, which then has the access list.
   func uncheckedViewer(of table: String, isNamedStorage: Bool, _ view: RequestView, _ connection: Connection) -> String?

@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSNode
 import FSPrimitives
 import FSSQLTypes
@@ -13,7 +14,6 @@ import FSTransport
 final class RouteDispatcher {
   private let clock: TurnClock
   private let log: ThrottledLog
-  private let limits: EdgeLimits
   private let authenticator: Authenticator
   private let access: AccessControl
   private let identities: CredentialChecker
@@ -37,7 +37,7 @@ final class RouteDispatcher {
   private let allowsFaults: Bool
 
   init(
-    clock: TurnClock, log: ThrottledLog, limits: EdgeLimits, authenticator: Authenticator, access: AccessControl,
+    clock: TurnClock, log: ThrottledLog, authenticator: Authenticator, access: AccessControl,
     identities: CredentialChecker, authorizer: RequestAuthorizer, replies: ReplyWriter, submitter: RequestSubmitter,
     laneRequests: LaneRequests, scans: ScanHandler, watches: ShardWatchHandler, feeds: FeedHandler,
     keyWatches: KeyWatchHandler, sql: any SQLHandlers, joins: JoinHandler, replication: ReplicationHandler,
@@ -46,7 +46,6 @@ final class RouteDispatcher {
   ) {
     self.clock = clock
     self.log = log
-    self.limits = limits
     self.authenticator = authenticator
     self.access = access
     self.identities = identities
@@ -173,7 +172,7 @@ final class RouteDispatcher {
       submitter.submit(
         Operation.idempotent(key, write).scoped(scope), head, view.startedAt, handle, connection, session)
     case .operation(.transaction(var call)):
-      if call.action == .list, limits.laneCount > 1 { return listTransactions(handle, connection) }
+      if call.action == .list { return listTransactions(view, handle, connection) }
       call.user = identities.user(view, connection)
       if case .begin(let isolation, let isReadOnly, _) = call.action {
         call.action = .begin(
@@ -249,9 +248,26 @@ final class RouteDispatcher {
     replies.respond(Reply(outcome: .result, body: Array(openAPIDescription.utf8)), to: handle, session)
   }
 
-  @inline(never) private func listTransactions(_ handle: StreamHandle, _ connection: Connection) {
+  @inline(never) private func listTransactions(_ view: RequestView, _ handle: StreamHandle, _ connection: Connection) {
+    let showsKeys = authorizer.showsRowKeys(view, connection)
     laneRequests.respond(to: handle, connection, reportsTables: true, gathering: { $0.node.transactionListJSON }) {
-      Reply(outcome: .result, body: LaneReports.merge($0))
+      let report = LaneReports.merge($0)
+      guard !showsKeys else { return Reply(outcome: .result, body: report) }
+      var body: [UInt8] = []
+      (report.withUnsafeBytes { try? JSONValue(parsing: $0) } ?? .null).withoutKeys.append(to: &body)
+      return Reply(outcome: .result, body: body)
+    }
+  }
+}
+
+extension JSONValue {
+  /// The report with null in each member `key`.
+  fileprivate var withoutKeys: JSONValue {
+    switch self {
+    case .array(let elements): .array(elements.map(\.withoutKeys))
+    case .object(let members):
+      .object(members.map { Member(name: $0.name, value: $0.name == "key" ? .null : $0.value.withoutKeys) })
+    default: self
     }
   }
 }
