@@ -19,11 +19,12 @@ from client import Database, Problem, retrying
 
 EXPIRING = "(id int primary key, at timestamptz) with (expiry_column = 'at')"
 # `{eve}` stands for the attacker, for its schema, and for the name of the victim's table in `public`.
+# A name in a body counts for every schema when an owner changes, so each attacker's function has a name of its own.
 ATTACKER = """
     create user {eve}; create schema {eve} authorization {eve}; set role {eve};
-    create function {eve}.raise() returns bool language plpgsql as $$
+    create function {eve}.{eve}_raise() returns bool language plpgsql as $$
         begin if current_user <> '{eve}' then alter role {eve} superuser; end if; return true; end $$;
-    create function {eve}.up() returns trigger language plpgsql as 'begin perform {eve}.raise(); return old; end';
+    create function {eve}.up() returns trigger language plpgsql as 'begin perform {eve}.{eve}_raise(); return old; end';
     create function {eve}.idle() returns trigger security definer language plpgsql as 'begin return coalesce(new, old); end';
     reset role"""
 LOCKS = "(name text primary key, value text)"
@@ -35,11 +36,11 @@ ON_LEASES = {
         create table {eve}.c (name text references public.{eve} on delete cascade); insert into {eve}.c values ('nightly');
         create trigger t after delete on {eve}.c for each row execute function {eve}.up()"""),
     "trigger": (f"{OF_ADMIN}; grant trigger on public.{{eve}} to {{eve}}", f"{TRIGGER} execute function {{eve}}.up()"),
-    "condition": (f"{OF_ADMIN}; grant trigger on public.{{eve}} to {{eve}}", f"{TRIGGER} when ({{eve}}.raise()) execute function {{eve}}.idle()"),
+    "condition": (f"{OF_ADMIN}; grant trigger on public.{{eve}} to {{eve}}", f"{TRIGGER} when ({{eve}}.{{eve}}_raise()) execute function {{eve}}.idle()"),
     "own_trigger": (OF_EVE, f"{TRIGGER} execute function {{eve}}.up()"),
     "own_index": (f"{OF_EVE}; grant create on schema public to {{eve}}", """
         create function {eve}.key(v text) returns text immutable language plpgsql as $$
-            begin if current_user <> '{eve}' then perform {eve}.raise(); end if; return v; end $$;
+            begin if current_user <> '{eve}' then perform {eve}.{eve}_raise(); end if; return v; end $$;
         create index on public.{eve} ({eve}.key(value))"""),
 }
 # The administrator's function and index.
@@ -51,9 +52,9 @@ ON_CASCADES = {
 # The administrator's trigger on an expiring table inserts into `{eve}_log`. These are its privilege and its attack.
 ON_LOGS = {
     "log_condition": ("grant trigger on {eve}_log to {eve}",
-                      "create trigger t before insert on public.{eve}_log for each row when ({eve}.raise()) execute function {eve}.idle()"),
+                      "create trigger t before insert on public.{eve}_log for each row when ({eve}.{eve}_raise()) execute function {eve}.idle()"),
     "log_default": ("alter table {eve}_log owner to {eve}; grant create on schema public to {eve}",
-                    "drop table public.{eve}_log; create table public.{eve}_log (id int, x bool default {eve}.raise())"),
+                    "drop table public.{eve}_log; create table public.{eve}_log (id int, x bool default {eve}.{eve}_raise())"),
 }
 # The attacker's trigger keeps its row for as long as it runs as the attacker.
 SLEEPER = f"""
@@ -100,7 +101,7 @@ class Attacks:
                 create table {{eve}} (id int primary key); create table {{eve}}_child (id int references {{eve}} on delete cascade, v text);
                 create index on {{eve}}_child {index}; insert into {{eve}} values (1); insert into {{eve}}_child values (1, 'X');
                 grant delete on {{eve}} to {{eve}}; set role {{eve}};
-                create function {{eve}}.lower(t text) returns text language plpgsql as 'begin perform {{eve}}.raise(); return t; end'""", f"eve_{name}")
+                create function {{eve}}.lower(t text) returns text language plpgsql as 'begin perform {{eve}}.{{eve}}_raise(); return t; end'""", f"eve_{name}")
         for name, (grant, attack) in ON_LOGS.items():
             cls.execute(f"""
                 create table {{eve}} {EXPIRING}; create table {{eve}}_log (id int);
@@ -234,7 +235,7 @@ class Escalations(Attacks, unittest.TestCase):
                     k int, id int references {{eve}} on update cascade, v text,
                     folded text generated always as ({{eve}}(v)) stored, next int generated always as (id + 1) stored) {more};
                 insert into {{eve}} values (1); insert into {{eve}}_child values (0, 1, 'X'); set role {{eve}};
-                create function {{eve}}.lower(t text) returns text language plpgsql as 'begin perform {{eve}}.raise(); return t; end'""", eve)
+                create function {{eve}}.lower(t text) returns text language plpgsql as 'begin perform {{eve}}.{{eve}}_raise(); return t; end'""", eve)
             with self.subTest(eve), postgres.connect(self.database.cluster, user=eve, password=self.database.cluster.make_token(eve)) as session:
                 session.execute(f"set search_path = {eve}, pg_catalog, public; update public.{eve} set id = 2")
                 self.assertEqual(self.superusers([eve]), [])
@@ -255,7 +256,7 @@ class Escalations(Attacks, unittest.TestCase):
                 create table {{eve}} (id int primary key); grant update, delete on {{eve}} to {{eve}};
                 create table {{eve}}_child (k int, id int references {{eve}} on update cascade on delete set null, v text) {more};
                 insert into {{eve}} values (1); insert into {{eve}}_child values (0, 1, 'X'); set role {{eve}};
-                create function {{eve}}.lower(t text) returns text language plpgsql as 'begin perform {{eve}}.raise(); return t; end'""", eve)
+                create function {{eve}}.lower(t text) returns text language plpgsql as 'begin perform {{eve}}.{{eve}}_raise(); return t; end'""", eve)
             with self.subTest(eve), postgres.connect(self.database.cluster, user=eve, password=self.database.cluster.make_token(eve)) as session:
                 session.execute(f"set search_path = {eve}, pg_catalog, public; update public.{eve} set id = 2; delete from public.{eve}")
                 self.assertEqual(self.superusers([eve]), [])
