@@ -464,10 +464,10 @@ package final class TableWriter {
   private func translate(_ change: Change, newKey: [UInt8]?, in index: IndexWriter) throws {
     oldEntries.recycle()
     newEntries.recycle()
-    if let old = change.old { try index.appendEntries(ofRemoved: old.values, rowKey: old.key, to: &oldEntries) }
     // PostgreSQL need not evaluate an unchanged index, and the action of a foreign key would do so as the table's owner, with the
     // caller's search path.
     if index.callsUserCode, let newKey, index.keepsEntries(change, rowKey: newKey) { return }
+    if let old = change.old { try index.appendEntries(ofRemoved: old.values, rowKey: old.key, to: &oldEntries) }
     if let new = change.new, let newKey { try index.appendEntries(of: new, rowKey: newKey, to: &newEntries) }
     if index.checksConflicts, !newEntries.isEmpty, let newKey { try index.noteForCheck(change, rowKey: newKey) }
     var kept: Set<[UInt8]> = []
