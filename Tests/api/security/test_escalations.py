@@ -285,6 +285,28 @@ class Escalations(Attacks, unittest.TestCase):
                 retrying(self.database.client.call, "DELETE", lease)
                 self.assertEqual((self.superusers([eve]), self.execute("table public.{eve}", eve)), ([], []))
 
+    def test_expiry_pauses_for_reassigned_code_that_its_trigger_does_not_name(self):
+        attacks = {
+            "eve_heir": ("update public.{eve}_base set v = null", """
+                alter table {eve}_base owner to {eve}; set role {eve};
+                create table {eve}.child (check (v = 'a' or {eve}.{eve}_raise())) inherits (public.{eve}_base);
+                insert into {eve}.child values ('a')"""),
+            "eve_keyword": ("perform v like v from public.{eve}_base", """
+                insert into {eve}_base values ('a'); grant create on schema public to {eve}; set role {eve};
+                create function {eve}.matches(varchar, varchar) returns bool return {eve}.{eve}_raise();
+                create operator public.~~ (function = {eve}.matches, leftarg = varchar, rightarg = varchar)""")}
+        for eve, (statement, attack) in attacks.items():
+            self.addCleanup(self.execute, "drop schema {eve} cascade", eve)
+            self.execute(f"{ATTACKER}; create table {{eve}}_base (v varchar); {attack}", eve)
+            self.execute(f"""
+                alter table {{eve}}_base owner to admin; create table {{eve}} {EXPIRING};
+                create function {{eve}}_note() returns trigger language plpgsql as 'begin {statement}; return old; end';
+                create trigger note after delete on {{eve}} for each row execute function {{eve}}_note();
+                reassign owned by {{eve}} to admin; insert into {{eve}} values (1, now())""", eve)
+        self.await_polls()
+        self.assertEqual(self.superusers(attacks), [])
+        self.assertEqual([self.execute("select id from {eve}", eve) for eve in attacks], [[1]] * len(attacks))
+
     def test_statistics_cannot_store_code(self):
         with self.assertRaises(psycopg.errors.FeatureNotSupported):
             self.execute("""create function same(x int) returns int immutable language plpgsql as 'begin return x; end';

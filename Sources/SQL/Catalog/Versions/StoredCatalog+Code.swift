@@ -25,7 +25,8 @@ extension CatalogSnapshot {
   /// Returns the objects whose code a deletion from a table may run, including that table and those to which it cascades.
   ///
   /// The catalog has no dependencies for a quoted body. Each of its words therefore counts as the name of a relation, a routine or a type in
-  /// any schema, and every cast counts too. So the result may have too many objects. A name that the body computes is missed.
+  /// any schema, and so does every cast and operator, because a keyword such as LIKE can stand for one.
+  /// So the result may have too many objects. A name that the body computes is missed.
   package func objects(reachedByDeletingFrom table: OID) -> Set<OID> {
     var found: Set<OID> = []
     var waiting = [table]
@@ -35,7 +36,7 @@ extension CatalogSnapshot {
         // A table that is only referred to, or is above a partition, is not written.
         let unwritten: [OID] = table.foreignKeys.map { $0.parent } + (table.partitionOf.map { [$0.parent] } ?? [])
         waiting += object.dependencies.filter { !unwritten.contains($0) }
-        waiting += stored.partitions(of: oid).map { $0.oid }
+        waiting += stored.partitions(of: oid).map { $0.oid } + table.children
         for referenced in [table] + stored.ancestors(of: table) {
           for (child, key) in references(to: referenced)
           where [key.options.onDelete, key.options.onUpdate].contains(where: { $0 != .noAction && $0 != .restrict }) {
@@ -50,7 +51,7 @@ extension CatalogSnapshot {
         waiting += routines(named: name).map { $0.oid } + relations(named: name).map { $0.identity.oid }
         waiting += types(named: name).map { $0.object }
       }
-      waiting += operatorsAndCasts.filter { $0.kind == .cast || routine.source.contains($0.name) }.map { $0.oid }
+      waiting += operatorsAndCasts.map { $0.oid }
     }
     return found
   }
