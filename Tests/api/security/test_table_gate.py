@@ -232,7 +232,7 @@ class TableGate(TransactionCase):
         self.fails("forbidden", self.eve.using(old).call, "GET", "/v1/tables/teams/rows/1")
         self.assertRaises(SerializationFailure, session.execute, "select t from teams")
         session.execute("rollback")
-        self.assertEqual(session.execute("select t::text from teams").fetchall(), [("({(1)})",)])
+        self.assertEqual(session.execute("select t::text from teams").fetchall(), [('("{(1)}")',)])
 
     # -- monitoring
 
