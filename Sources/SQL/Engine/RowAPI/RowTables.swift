@@ -37,7 +37,7 @@ final class RowTables {
     func unauditedPrivileges(of access: SessionAccess, _ transaction: SQLTransaction, in policy: AccessPolicy)
       -> Privileges
     {
-      if let known = privileges.value(for: access.identity.loginUser, in: policy) { return known }
+      if let known = privileges.value(for: access.identity.loginUser, at: policy.version) { return known }
       let gate = TableGate(descriptor, in: transaction.database, transaction.catalog)
       let held = gate.unauditedPrivileges(of: access.principal(in: policy))
       privileges.set(held, for: access.identity.loginUser, in: policy)
@@ -115,8 +115,9 @@ final class UserCache<Value> {
 
   private static var usersMax: Int { 64 }
 
-  func value(for user: String, in policy: AccessPolicy) -> Value? {
-    guard policy.version == policyVersion else { return nil }
+  /// Takes only the policy's version, because copying a policy costs more than the lookup.
+  func value(for user: String, at version: [UInt8]?) -> Value? {
+    guard version == policyVersion else { return nil }
     if let latest, latest.user == Name(user) { return latest.value }
     return values[Name(user)]
   }

@@ -72,9 +72,8 @@ package final class TableService {
       startedCall = call
       session.identity.database = call.database
       let defaults = try admit(call)
-      if settings.install(Self.usesCallerSettings(request.operation) ? defaults : settings.standard) {
-        tables.removeAll()
-      }
+      let usesDefaults = defaults === settings.standard || Self.usesCallerSettings(request.operation)
+      if settings.install(usesDefaults ? defaults : settings.standard) { tables.removeAll() }
       settings.limitCall(within: request.timeout)
       if request.wasRejected { call.noteRejection() }
       if request.isDirect { leaderLane = try CallRouter(call).check() }
@@ -116,7 +115,7 @@ package final class TableService {
   /// exist.
   private func admit(_ call: RowCall) throws -> CallerSettings.Defaults {
     let user = session.identity.loginUser
-    if let known = admissions.value(for: user, in: call.policy), known.database == call.database {
+    if let known = admissions.value(for: user, at: call.policy.version), known.database == call.database {
       return known.defaults
     }
     let connection = TableGate.connection(to: call.database)
