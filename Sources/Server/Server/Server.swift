@@ -320,6 +320,7 @@ package final class Server {
 
   private func endTurn() {
     turns += 1
+    if lanes.count > 1 { sql.sessions.updateDirectoryOfGuests() }
     if hasNodeWork { endNodeTurn() }
     lifecycle.advance(isQuorumLost: health.isQuorumLost, at: now)
     stalls.enter(.phase(.output))

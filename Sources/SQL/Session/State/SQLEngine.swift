@@ -152,7 +152,8 @@ package final class SQLEngine: Sendable {
 
   package var directory: TableDirectory { state.withLock { $0.directory } }
 
-  func note(_ directory: TableDirectory) {
+  /// Keeps the directory if it is newer than the engine's.
+  package func note(_ directory: TableDirectory) {
     state.withLock { state in
       guard directory.generation > state.directory.generation else { return }
       state.directory = directory

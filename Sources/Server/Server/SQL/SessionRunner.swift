@@ -41,6 +41,9 @@ package protocol SessionRunner: AnyObject {
   /// Makes a fiber ready that another lane has passed to this one.
   func receive(_ fiber: any VisitingFiber)
   func deliver(_ reply: SessionReply, to id: SessionID)
+  /// Shows a change of the node's catalog to the sessions of other lanes that use this one. They begin their statements without
+  /// visiting it. Call it before the node ends a turn, which may report to a peer that this lane knows the change.
+  func updateDirectoryOfGuests()
 
   // MARK: - Once a second
 

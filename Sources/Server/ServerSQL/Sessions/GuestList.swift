@@ -17,6 +17,8 @@ struct GuestList {
   private var idsByProcessID: [Int32: SessionID] = [:]
 
   var count: Int { guests.count }
+  /// The ID of an arbitrary guest.
+  var anyID: SessionID? { guests.keys.first }
 
   subscript(id: SessionID) -> Guest? { guests[id] }
 

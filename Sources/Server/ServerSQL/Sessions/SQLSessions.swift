@@ -71,6 +71,8 @@ final class SQLSessions: SessionRunner {
   /// Iterated only where the order does not matter.
   private var entries: [SessionID: Entry] = [:]
   private(set) var guests = GuestList()
+  /// The node's catalog generation when `updateDirectoryOfGuests` last passed the directory to the engine.
+  private var generationOfGuests: UInt64?
   private var counts = Kind.allCases.map { _ in 0 }
   private var lastID: UInt64 = 0
   private let firstProcessID: Int32
@@ -298,6 +300,13 @@ final class SQLSessions: SessionRunner {
 
   func wakeDue() { scheduler.queue.wakeDue() }
   func runNext(at now: Instant) { scheduler.runNext(at: now) }
+
+  func updateDirectoryOfGuests() {
+    guard node.catalogGeneration != generationOfGuests, let guest = guests.anyID else { return }
+    generationOfGuests = node.catalogGeneration
+    if let directory = node.localSession(guest).takeNewDirectory() { engine.note(directory) }
+  }
+
   func workersCompleted(_ result: Int32, at now: Instant) { scheduler.complete(result, at: now) }
   func receive(_ fiber: any VisitingFiber) { scheduler.adopt(unsafeDowncast(fiber, to: ScheduledFiber.self)) }
   func releaseUnused(at now: Instant) { scheduler.releaseUnused(at: now) }
