@@ -77,7 +77,9 @@ struct RowPermit {
 
   private static func isAllowedWithoutAudit(_ call: RowCall) -> Bool {
     call.request.operation.allSatisfyTables { name, privileges in
-      call.entry(name)?.unauditedPrivileges(of: call.access, call.currentTransaction, in: call.policy).isSuperset(
+      call.entry(name)?.unauditedPrivileges(
+        of: call.access, call.currentTransaction, at: call.policy.version, in: call.policy
+      ).isSuperset(
         of: withLock(privileges, call)) ?? false
     }
   }

@@ -34,10 +34,13 @@ final class RowTables {
     }
 
     /// Returns what the session's user may do with all rows without an audit record.
-    func unauditedPrivileges(of access: SessionAccess, _ transaction: SQLTransaction, in policy: AccessPolicy)
-      -> Privileges
-    {
-      if let known = privileges.value(for: access.identity.loginUser, at: policy.version) { return known }
+    /// `version` is that of the policy, which is evaluated only if the result is not known.
+    func unauditedPrivileges(
+      of access: SessionAccess, _ transaction: SQLTransaction, at version: [UInt8]?,
+      in currentPolicy: @autoclosure () -> AccessPolicy
+    ) -> Privileges {
+      if let known = privileges.value(for: access.identity.loginUser, at: version) { return known }
+      let policy = currentPolicy()
       let gate = TableGate(descriptor, in: transaction.database, transaction.catalog)
       let held = gate.unauditedPrivileges(of: access.principal(in: policy))
       privileges.set(held, for: access.identity.loginUser, in: policy)

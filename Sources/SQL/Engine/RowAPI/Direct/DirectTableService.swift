@@ -83,7 +83,7 @@ package final class DirectTableService {
       let entry = tables.find(name, in: scope.schema ?? SchemaDescriptor.standard.name, transaction),
       entry.isSelfContained
     else { return nil }
-    let privileges = entry.unauditedPrivileges(of: access, transaction, in: policy)
+    let privileges = entry.unauditedPrivileges(of: access, transaction, at: policy.version, in: policy)
     guard !privileges.isEmpty, try transaction.isCatalogKnownToBeLatest() else { return nil }
     return (try entry.table(for: session.statements), privileges)
   }
