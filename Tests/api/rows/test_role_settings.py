@@ -57,7 +57,7 @@ class RoleSettings(TransactionCase):
         for client in (limited, limited.via(2), transaction):
             with self.assertRaisesRegex(AssertionError, "temp_file_limit"):
                 client.row("PUT", "sort", {})
-        self.database.roll_back_all()
+        transaction.rollback()
         with self.assertRaisesRegex(grpc.RpcError, "temp_file_limit"):
             self.grpc_put(limited, "sort")
         free.row("PUT", "sort", {})

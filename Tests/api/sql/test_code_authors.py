@@ -50,13 +50,14 @@ class Authors(test_expiry.Case):
             self.sql.execute(f"insert into {table} values (1, {PAST})")
         self.wait_for("allowed", [])
         self.assertEqual(self.column("select name from ada.harmless"), ["ada", "ada"])
-        for table in refused:
+        for table in sorted(refused):
             with self.subTest(table):
                 self.cluster.wait(
                     lambda: not self.column(f"table {table}") or any(f"table {table} cannot be deleted: error 42501" in one for one in self.warnings()),
                     "the deletion has ended", 120, pause=0.3)
                 self.assertEqual(self.column(f"select k from {table}"), [1])
-        self.sql.execute(f"drop table {', '.join(refused)}")
+                # The warnings name only a few tables at a time.
+                self.sql.execute(f"drop table {table}")
 
     def test_an_audit_trigger_keeps_firing_after_its_creator_was_dropped(self):
         self.add_user("flo")
