@@ -187,8 +187,11 @@ class Matrix:
     def remaining(self, key, cells=None):
         """Returns the cells whose root table still has the row."""
         cells = list(cells or self.cells)
-        query = " union all ".join(f"select {cell.number} from {cell.root} where k = {key}" for cell in cells)
-        numbers = {number for number, in execute(self.session, query)}
+        numbers = set()
+        # A statement can have only 1 000 tables and subqueries.
+        for start in range(0, len(cells), 100):
+            query = " union all ".join(f"select {cell.number} from {cell.root} where k = {key}" for cell in cells[start:start + 100])
+            numbers |= {number for number, in execute(self.session, query)}
         return [cell for cell in cells if cell.number in numbers]
 
     def escalations(self, must_run=(), allowed=(AUTHOR,)):
