@@ -288,7 +288,7 @@ class Matrix:
         return self.outcome(key, self.must_run(self.cells, is_trusted), is_trusted)
 
     def await_polls(self):
-        """Waits until the job has had the time to try each due row, also where it gives up without a report."""
+        """Waits until the job has had the time to try each due row, also where it stops without a report."""
         # A canary is queued behind the tables that earlier polls have found. The last round is one in which only the canary expires.
         for round_number in itertools.count():
             before = self.database_metric("sql_expired_rows_total")
