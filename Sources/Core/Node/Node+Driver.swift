@@ -67,6 +67,8 @@ extension Node {
   package var appliedGeneration: Generation { lane.appliedGeneration }
   package var versionClaim: VersionClaim { versionGuard.claim }
   package var shortage: Shortage? { spaceBudget.shortage }
+  /// For each applied entry, the time since this lane learned that it is committed.
+  package var applyDelays: DecimalHistogram { raftDriver.applyDelays }
   package var isOnlyCatchingUp: Bool { applier.isOnlyCatchingUp }
   package var scrubStatus: ScrubStatus { scrubber.scrubStatus }
   package var transactionGauges: TransactionGauges { transactions.monitor.gauges }

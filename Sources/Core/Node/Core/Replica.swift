@@ -32,6 +32,8 @@ final class Replica {
   // The state that components keep for each replica. The structs are inline, so an idle replica is one allocation.
   var scheduling = ReplicaScheduling()
   var apply: ReplicaApply
+  /// `RaftDriver` keeps it current. It is empty while the replica `lacksState`.
+  var applyDelay = ApplyDelay()
   var proposals = ReplicaProposals()
   var reads = ReplicaReads()
   var history = ReplicaHistory()
@@ -184,6 +186,7 @@ final class Replica {
       apply.committed.removeAll()
     }
     apply.backlog.clear()
+    applyDelay = ApplyDelay()
     (apply.cursor, apply.ahead, apply.resumeOrdinal, apply.isInBatch) = (nil, nil, 0, false)
   }
 
@@ -195,6 +198,7 @@ final class Replica {
     if proposals.batchHandles.isEmpty { (proposals.batch, proposals.batchHandles) = (EntryBuilder(), []) }
     if reads.waitingForApply.isEmpty { reads.waitingForApply = [] }
     if apply.hasAhead, !hasCommitted { apply.ahead = nil }
+    applyDelay.releaseBuffer()
     machine.releaseBuffers()
   }
 

@@ -24,6 +24,8 @@ final class RaftDriver {
   private var spareJournalEffects = JournalEffects()
   /// The catalog's commit position from before this start. Startup may not have applied all of it.
   private var catalogCommitted: LogPosition?
+  /// For each applied entry of all replicas, the time since the replica learned that it is committed.
+  private(set) var applyDelays = DecimalHistogram()
 
   init(lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, catalogCommitted: LogPosition?) {
     self.lane = lane
@@ -48,6 +50,7 @@ final class RaftDriver {
   func performRaftEffects(_ replica: Replica) {
     replicaSet.touch(replica)
     if tracer.watchesLog { tracer.observe(replica, at: lane.now) }
+    followApplyDelay(of: replica)
     raftEffects.persist.drain { journal.append(shard: replica.shard, request: $0) }
     raftEffects.messages.drain { peerSet.send($0) }
     raftEffects.loads.drain { journal.load($0, into: &journalEffects) }
@@ -59,6 +62,16 @@ final class RaftDriver {
     if hasCommitted { lane.hooks.entriesCommitted(replica) }
     if replica.raft.cacheFloor > replica.appliedIndex { readBacklog(replica) }
     takeJournalResults()
+  }
+
+  /// Both indexes advance only with a step of the group: `Applier` reports the applied index as an event.
+  @inline(__always) private func followApplyDelay(of replica: Replica) {
+    guard !replica.lacksState else {
+      replica.applyDelay = ApplyDelay()
+      return
+    }
+    let (committed, applied) = (replica.raft.commitIndex, replica.appliedIndex)
+    replica.applyDelay.update(committed: committed, applied: applied, at: lane.now, delays: &applyDelays)
   }
 
   private func deliverChangesAndReads(_ replica: Replica) {
