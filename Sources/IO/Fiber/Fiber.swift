@@ -100,7 +100,7 @@ private final class BackingThread: @unchecked Sendable {
   private var isRunning = false
 
   func start(stackBytes: Int, _ body: @escaping @Sendable () -> Void) throws(SystemError) {
-    try DetachedThread.start(stackBytes: stackBytes) { [self] in
+    try DetachedThread.start(name: "fiber", stackBytes: stackBytes) { [self] in
       condition.wait(until: { isRunning }, then: {})
       body()
       condition.signal { isRunning = false }

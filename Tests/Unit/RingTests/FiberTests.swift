@@ -21,7 +21,7 @@ import Testing
   private func resumeOnAnotherThread(_ shared: Shared) throws {
     let condition = Condition()
     let done = Shared()
-    try DetachedThread.start {
+    try DetachedThread.start(name: "fiber-test") {
       shared.fiber?.resume()
       condition.signal { done.count = 1 }
     }

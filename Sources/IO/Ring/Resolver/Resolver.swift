@@ -65,6 +65,7 @@ package final class Resolver {
     guard lookups.count < Self.lookupsMax, SocketAddress(numeric: name) == nil else { return }
     entries[name, default: Entry()].pendingSince = now
     lookups.start(
+      name: "resolver",
       { Answer.resolving(name) },
       orElse: { Answer(name: name, result: .failure(SocketAddress.ParseError(text: name, reason: $0))) })
   }

@@ -1,6 +1,6 @@
 /// Runs blocking work that the ring has no operation for, and returns the outcomes to the ring's thread.
 ///
-///     tasks.start({ … }, orElse: { reason in … })
+///     tasks.start(name: "resolver", { … }, orElse: { reason in … })
 ///     … for outcome in tasks.complete(completion.result) …    // when the ring returns `token`
 ///
 /// Each task runs on its own detached thread and cannot be cancelled. A stuck task delays neither other tasks, nor the
@@ -16,10 +16,12 @@ package final class BackgroundTasks<Outcome: Sendable> {
   /// Reports finished tasks as a completion with `token`. Throws if no descriptor is free.
   package init(ring: Ring, token: UInt64) throws(SystemError) { queue = try MessageQueue(ring: ring, token: token) }
 
-  /// Starts `work`. If no thread can be created, `failure` turns the reason into the task's outcome.
-  package func start(_ work: @escaping @Sendable () -> Outcome, orElse failure: (String) -> Outcome) {
+  /// Starts `work` on a thread with this name. If no thread can be created, `failure` turns the reason into the task's outcome.
+  package func start(name: String, _ work: @escaping @Sendable () -> Outcome, orElse failure: (String) -> Outcome) {
     let finish = expect()
-    do throws(SystemError) { try DetachedThread.start { finish(work()) } } catch { finish(failure("\(error)")) }
+    do throws(SystemError) { try DetachedThread.start(name: name) { finish(work()) } } catch {
+      finish(failure("\(error)"))
+    }
   }
 
   /// Counts a task that runs on the caller's own thread, which must call the result exactly once.

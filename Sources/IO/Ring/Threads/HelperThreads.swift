@@ -84,6 +84,7 @@ final class HelperThreads: @unchecked Sendable {
   }
 
   private func run() {
+    fs_name_thread("disk-io")
     pthread_mutex_lock(lock)
     while true {
       while jobs.isEmpty, !isEnding {

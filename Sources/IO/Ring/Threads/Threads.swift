@@ -9,9 +9,10 @@ package final class DetachedThread: Sendable {
   private init(_ body: @escaping @Sendable () -> Void) { self.body = body }
 
   /// Runs `body` on a new thread. Stack pages use memory only once they are touched. A positive niceness lowers the thread's
-  /// priority by that much.
+  /// priority by that much. `top -H` and `perf` show the first 15 bytes of the name. It is required, because a thread would
+  /// otherwise inherit the name of its creator.
   package static func start(
-    name: String? = nil, stackBytes: Int? = nil, niceness: Int32 = 0, _ body: @escaping @Sendable () -> Void
+    name: String, stackBytes: Int? = nil, niceness: Int32 = 0, _ body: @escaping @Sendable () -> Void
   ) throws(SystemError) {
     var (thread, attributes) = (pthread_t(), pthread_attr_t())
     pthread_attr_init(&attributes)
@@ -20,7 +21,7 @@ package final class DetachedThread: Sendable {
     if let stackBytes { pthread_attr_setstacksize(&attributes, stackBytes) }
     let retained = Unmanaged.passRetained(
       DetachedThread {
-        if let name { fs_name_thread(name) }
+        fs_name_thread(name)
         Processors.unbind()
         // On Linux, this applies only to the calling thread.
         if niceness != 0 { _ = nice(niceness) }

@@ -48,7 +48,9 @@ final class SnapshotLease: Sendable {
       let lease = SnapshotLease(snapshot: snapshot, seconds: seconds, stop: stop)
       defer { lease.send(.delete, to: cluster) }
       do {
-        try DetachedThread.start { lease.maintain(try? Cluster(configuration), signals: signals, onFailure: onFailure) }
+        try DetachedThread.start(name: "snapshot-lease") {
+          lease.maintain(try? Cluster(configuration), signals: signals, onFailure: onFailure)
+        }
       } catch { throw .failed("\(error)") }
       defer {
         lease.stop.wake()

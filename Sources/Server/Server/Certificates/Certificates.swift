@@ -101,11 +101,13 @@ final class Certificates {
     let (store, nextKey) = (self.store, self.nextKey)
     if let update = accepted?.update {
       tasks.start(
+        name: "certificates",
         { Outcome.installed(store.install(update, nextKey: nextKey)) },
         orElse: { Outcome.installed(.failure(Problem.overloaded($0))) })
     } else if isReloadWaiting {
       isReloadWaiting = false
       tasks.start(
+        name: "certificates",
         { Outcome.reloaded(store.load(store.read())) },
         orElse: { Outcome.reloaded(.failure(TLSError("reload", $0))) })
     }

@@ -26,7 +26,7 @@ final class CheckThread {
   func submit(_ work: @escaping @Sendable () -> Void) throws(SystemError) {
     let mailbox = mailbox
     if !isStarted {
-      try DetachedThread.start { while let next = mailbox.next() { next() } }
+      try DetachedThread.start(name: "cert-check") { while let next = mailbox.next() { next() } }
       isStarted = true
     }
     mailbox.condition.signal { mailbox.work = work }

@@ -62,7 +62,7 @@ final class LinkTransport {
     }
     let slot = Slot()
     let number = threads.count
-    try DetachedThread.start { [identity] in Self.work(slot, number: number, identity) }
+    try DetachedThread.start(name: "standby-link") { [identity] in Self.work(slot, number: number, identity) }
     threads.append((slot, nil))
     return number
   }

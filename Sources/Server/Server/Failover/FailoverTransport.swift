@@ -55,7 +55,8 @@ final class FailoverTransport {
       }
       // If no thread can be created, the request times out, and the next one tries again.
       guard !queue.hasThread else { return }
-      queue.hasThread = (try? DetachedThread.start { [identity] in Self.work(queue, identity) }) != nil
+      queue.hasThread =
+        (try? DetachedThread.start(name: "failover") { [identity] in Self.work(queue, identity) }) != nil
     }
   }
 

@@ -3,6 +3,8 @@ import FSRaft
 import FSRing
 
 /// Starts the threads of the lanes after lane 0, and waits for their end.
+///
+/// They are named `lane-1`, `lane-2` and so on. Lane 0 runs on the main thread, whose name is that of the process and must stay.
 final class LaneThreads: @unchecked Sendable {
   private let condition = Condition()
   // The condition protects these properties.
@@ -20,7 +22,9 @@ final class LaneThreads: @unchecked Sendable {
   {
     for lane in lanes {
       condition.withLock { runningCount += 1 }
-      do throws(SystemError) { try DetachedThread.start(stackBytes: Self.stackBytes) { self.run(boot(lane)) } } catch {
+      do throws(SystemError) {
+        try DetachedThread.start(name: "lane-\(lane.index)", stackBytes: Self.stackBytes) { self.run(boot(lane)) }
+      } catch {
         run(.failure(StartupError("\(error); lower `cores`")))
       }
     }

@@ -32,7 +32,7 @@ final class Profiler {
     } catch { throw .overloaded("\(error)") }
     waiting = request
     let (node, eventLoop) = (self.node, fs_thread_id())
-    tasks?.start({ Self.run(node, eventLoop, seconds) }, orElse: { .failure(.overloaded($0)) })
+    tasks?.start(name: "profiler", { Self.run(node, eventLoop, seconds) }, orElse: { .failure(.overloaded($0)) })
   }
 
   private static func run(_ node: NodeID, _ eventLoop: Int32, _ seconds: Int) -> Result<[UInt8], Problem> {

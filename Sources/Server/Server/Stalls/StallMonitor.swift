@@ -53,7 +53,7 @@ final class StallMonitor {
     guard !stack.isEmpty else { return Self.write(stall, unlogged: unlogged, to: log) }
     // Finding the names reads the program's file, which would be another stall.
     do throws(SystemError) {
-      try DetachedThread.start(niceness: 10) { [log] in
+      try DetachedThread.start(name: "stall-report", niceness: 10) { [log] in
         let names = Symbolizer.names(of: Set(stack))
         Self.write(
           stall, unlogged: unlogged, stack: stack.prefix { names[$0] != nil }.compactMap { names[$0] }, to: log)

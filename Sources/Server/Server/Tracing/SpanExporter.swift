@@ -43,7 +43,7 @@ package final class SpanExporter: @unchecked Sendable {
   /// Starts the thread. Throws if none can be created.
   init(url: String, authorityFile: String?, encoder: OTLPEncoder, log: Logger) throws(SystemError) {
     (self.encoder, self.log) = (encoder, log)
-    try DetachedThread.start { [self] in
+    try DetachedThread.start(name: "span-export") { [self] in
       let client = OTLPClient(url: url, authorityFile: authorityFile)
       while let batch = nextBatch() { export(batch, with: client) }
       stopped.signal { hasStopped = true }

@@ -44,6 +44,6 @@ struct TrapReporter {
   private func deleteTemporaryFiles(of trap: ContainedTrap) {
     guard !trap.temporaryFiles.isEmpty else { return }
     let delete: @Sendable () -> Void = { [files = trap.temporaryFiles] in for file in files { file.free() } }
-    do throws(SystemError) { try DetachedThread.start(delete) } catch { delete() }
+    do throws(SystemError) { try DetachedThread.start(name: "trap-cleanup", delete) } catch { delete() }
   }
 }
