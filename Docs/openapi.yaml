@@ -1758,6 +1758,7 @@ paths:
                              readers: *diagnosticList, object_names: *diagnosticList, backlogs: *diagnosticList, usage: *diagnosticList,
                              most_sessions: {type: object}, failing_subscriptions: *diagnosticList, contained_traps: *diagnosticList,
                              most_sql_memory: {type: object}, stalls: *diagnosticList, failing_expiry: *diagnosticList, stuck_leases: *diagnosticList,
+                             apply_delays: *diagnosticList,
                              lost_consumers: *diagnosticList, failing_logins: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
@@ -1851,7 +1852,7 @@ paths:
               minProperties: 1
               properties: {disk_delay: *text, disk_error: &switch {type: string, enum: ["on", "off"]}, disk_full: *switch,
                            network_delay: *text, drop_from: *nodes, clock_ahead: *text, datacenter_delay: *text, datacenter_cut: *switch,
-                           loop_spin: *text, loop_sleep: *text,
+                           page_read_delay: *text, loop_spin: *text, loop_sleep: *text,
                            trap: *text, trap_kind: *text, trap_user: *text, trap_task: *text, trap_after: *text}
             example: {disk_delay: 100ms}
       responses: {<<: *errors, "204": *done, "403": *problem, "415": *problem}

@@ -69,6 +69,12 @@ extension Node {
   package var shortage: Shortage? { spaceBudget.shortage }
   /// For each applied entry, the time since this lane learned that it is committed.
   package var applyDelays: DecimalHistogram { raftDriver.applyDelays }
+  /// How long the oldest committed entry of any replica has been waiting to be applied.
+  package var oldestApplyDelay: Nanoseconds { ApplyBacklogSurvey(lane: lane, applier: applier).oldestAge }
+  /// Describes the replicas whose committed entries have waited for at least `ageMin`, longest first.
+  package func applyBacklogs(ageMin: Nanoseconds, countMax: Int) -> [ApplyBacklog] {
+    ApplyBacklogSurvey(lane: lane, applier: applier).backlogs(ageMin: ageMin, countMax: countMax)
+  }
   package var isOnlyCatchingUp: Bool { applier.isOnlyCatchingUp }
   package var scrubStatus: ScrubStatus { scrubber.scrubStatus }
   package var transactionGauges: TransactionGauges { transactions.monitor.gauges }

@@ -25,6 +25,7 @@ package struct Finding: Encodable, Equatable {
     case tableLimit = "table-limit"
     case latency
     case stall
+    case applyDelay = "apply-delay"
     case nodeProblem = "node-problem"
   }
 

@@ -100,6 +100,7 @@ package struct WorkloadReport: Decodable {
   var failingExpiry: [FailingExpiry]?
   var lostConsumers: [LostConsumer]?
   var stuckLeases: [StuckLease]?
+  var applyDelays: [DelayedReplica]?
   var containedTraps: [ContainedTraps]?
   var failingLogins: [FailingLogins]?
   var standby: LinkReport?

@@ -11,6 +11,7 @@ package struct WorkloadRules {
   private let expiry: [FailingExpiry]
   private let lost: [LostConsumer]
   private let leases: [StuckLease]
+  private let delays: [Finding]
   private let traps: [Finding]
   private let logins: [Finding]
 
@@ -24,6 +25,7 @@ package struct WorkloadRules {
     // A former leader may still list them too.
     lost = reports.compactMap { $0.lostConsumers }.first ?? []
     leases = reports.flatMap { $0.stuckLeases ?? [] }
+    delays = DelayedReplica.findings(in: reports)
     let traps = reports.flatMap { report in (report.containedTraps ?? []).map { $0.finding(on: report.node) } }
     self.traps = traps.filter { $0.severity == .critical } + traps.filter { $0.severity != .critical }
     logins = reports.flatMap { report in (report.failingLogins ?? []).map { $0.finding(on: report.node) } }
@@ -32,7 +34,7 @@ package struct WorkloadRules {
   package var findings: [Finding] {
     let byRule: [[Finding]] = [
       lost.filter { $0.isBackup }.map { $0.finding }, lost.filter { !$0.isBackup }.map { $0.finding },
-      locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.reachedShares,
+      delays, locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.reachedShares,
       limits.nearLimits,
       limits.largeDatabases, limits.nearlyFullDisks, subscriptions, expiry.map { $0.finding },
       leases.map { $0.finding }, traps, logins,

@@ -28,7 +28,8 @@ extension Server {
     cacheSharing.addMetrics(to: &page)
     network.addEdge(&page)
     clients.scheduler.addMetrics(to: &page, sessionDelays: sql.reports.sessionDelays)
-    stalls.addMetrics(to: &page)
+    stalls.addMetrics(to: &page, lane: lanes.own)
+    diagnostics.applyDelays.addMetrics(to: &page)
     network.addLinks(&page)
     process.addLoop(&page)
     if lanes.isFirst {

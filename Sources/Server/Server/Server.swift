@@ -33,7 +33,7 @@
 // - Access/: the rule of each route, the lease on the access policy, passwords and their throttling.
 // - Audit/: the node's queue of audit records.
 // - Admission/: admission control, which shares memory and turns fairly between connections, and sheds load.
-// - Stalls/: the detection of turns that take too long, and the measurement of the thread's utilization.
+// - Stalls/: the detection of long turns and of delays in applying, and the measurement of the thread's CPU time.
 // - HTTP/: routing of requests to operations, and rendering of replies and problems as responses.
 // - GRPC/: translation of gRPC calls to and from the JSON API.
 // - SQL/: the protocols through which the server uses SQL, and the requests that it passes on. ServerSQL implements them.
@@ -165,7 +165,7 @@ package final class Server {
       parts.encryption, auditQueue: parts.lanes.isFirst ? parts.lanes.group.auditQueue : nil, node: parts.node,
       ring: parts.ring, log: parts.log)
     certificates = parts.certificates
-    stalls = StallMonitor(log: parts.log.recording(.stall))
+    stalls = StallMonitor(ring: parts.ring, log: parts.log.recording(.stall))
     diagnostics = Diagnostics(
       parts.configuration, node: parts.node, ring: parts.ring, logFiles: files.logFiles,
       certificates: parts.certificates, stalls: stalls, diskSpace: diskSpace, passwords: parts.clients.access.passwords)
@@ -402,6 +402,7 @@ package final class Server {
     let problems = lanes.isFirst ? links.problems + reached + memoryMonitor.problems : reached
     step(.problemsObserved((lanes.isFirst ? certificates.problems : []) + problems))
     diagnostics.observe(problems: problems)
+    diagnostics.observeApplyDelays(at: now, log: log.recording(.stall))
     if lanes.isFirst { maintainProcess() }
     memory.expect(node.bytesToCopy)
     let counts = node.statistics

@@ -126,7 +126,7 @@ final class Applier {
 
   /// Returns whether the entry has space allocated in the log. A checkpoint waits until its applied entries are
   /// durable, and a full log may wait for the checkpoint, so applying an entry without space could deadlock.
-  private func hasLogSpace(_ entry: Entry, _ replica: Replica) -> Bool {
+  func hasLogSpace(_ entry: Entry, _ replica: Replica) -> Bool {
     journal.hasAllocatedSpaceForPending || entry.index <= replica.raft.durableIndex
   }
 

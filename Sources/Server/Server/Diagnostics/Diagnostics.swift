@@ -4,6 +4,7 @@ import FSNode
 import FSPrimitives
 import FSRing
 import FSTransport
+import Logging
 
 /// The optional parts of `GET /v1/diagnostics`.
 package struct DiagnosticsQuery: Equatable, Sendable {
@@ -27,6 +28,7 @@ final class Diagnostics {
   private let startedAt: Instant
   private var history = ActivityHistory()
   private var problems: [String] = []
+  private(set) var applyDelays = ApplyDelayMonitor()
   let profiler: Profiler
   /// Nil unless the server is the whole process.
   var recentLog: RecentLog?
@@ -49,6 +51,12 @@ final class Diagnostics {
 
   /// Sets the problems that no other part of the report shows.
   func observe(problems: [String]) { self.problems = problems }
+
+  /// Call about once a second in each lane.
+  func observeApplyDelays(at now: Instant, log: Logger) {
+    let backlogs = node.applyBacklogs(ageMin: ApplyDelayMonitor.ageMin, countMax: ApplyDelayMonitor.backlogsMax)
+    applyDelays.observe(backlogs, at: now, log: log)
+  }
 
   /// Returns this lane's part of the node's history.
   func totals(_ counters: EdgeCounters) -> ActivityHistory.Totals {
@@ -90,6 +98,7 @@ final class Diagnostics {
     if case let failing = clients.failingExpiry, !failing.isEmpty { json.add("failing_expiry", failing) }
     if case let lost = clients.lostConsumers, !lost.isEmpty { json.add("lost_consumers", lost) }
     if case let stuck = node.stuckClientLeases, !stuck.isEmpty { json.add("stuck_leases", stuck) }
+    if case let delays = applyDelays.json, !delays.isEmpty { json.add("apply_delays", delays) }
     if case let traps = clients.containedTraps, !traps.isEmpty { json.add("contained_traps", traps) }
     if node.settings.me.node.isHost, case let failing = passwords.failingLogins, !failing.isEmpty {
       json.add("failing_logins", failing)

@@ -6,6 +6,7 @@ import Logging
 /// The body of `PUT /v1/faults`. Faults that are nil are left unchanged.
 package struct FaultChange: Equatable, Sendable {
   var diskDelay: Nanoseconds?
+  var pageReadDelay: Nanoseconds?
   var isDiskBroken: Bool?
   var isDiskFull: Bool?
   var networkDelay: Nanoseconds?
@@ -24,6 +25,7 @@ package struct FaultChange: Equatable, Sendable {
   var fields: Logger.Metadata {
     var fields: Logger.Metadata = [:]
     if let diskDelay { fields["disk_delay"] = "\(diskDelay.wholeMilliseconds)ms" }
+    if let pageReadDelay { fields["page_read_delay"] = "\(pageReadDelay.wholeMilliseconds)ms" }
     if let isDiskBroken { fields["disk_error"] = isDiskBroken ? "on" : "off" }
     if let isDiskFull { fields["disk_full"] = isDiskFull ? "on" : "off" }
     if let networkDelay { fields["network_delay"] = "\(networkDelay.wholeMilliseconds)ms" }
@@ -42,6 +44,8 @@ package struct FaultChange: Equatable, Sendable {
 final class InjectedFaults: FaultLayer {
   /// The delay added to each write and sync of the log and the page file.
   private(set) var diskDelay = Nanoseconds.zero
+  /// The delay added to each read of a page that the cache lacks.
+  private var pageReadDelay = Nanoseconds.zero
   /// If true, each write and sync fails with EIO.
   private var isDiskBroken = false
   /// If true, growing a file fails with ENOSPC. Allocated space stays writable, as on a real full disk.
@@ -64,6 +68,7 @@ final class InjectedFaults: FaultLayer {
 
   func apply(_ change: FaultChange) {
     diskDelay = change.diskDelay ?? diskDelay
+    pageReadDelay = change.pageReadDelay ?? pageReadDelay
     isDiskBroken = change.isDiskBroken ?? isDiskBroken
     isDiskFull = change.isDiskFull ?? isDiskFull
     networkDelay = change.networkDelay ?? networkDelay
@@ -104,6 +109,7 @@ final class InjectedFaults: FaultLayer {
   func delay(of completion: Completion) -> Nanoseconds {
     var delay = Nanoseconds.zero
     if diskDelay > .zero, Self.changesDisk(completion.token) { delay = diskDelay }
+    if pageReadDelay > .zero, Token.kind(of: completion.token) == .pageRead { delay = pageReadDelay }
     if networkDelay > .zero, receivesFromPeer(completion.token) { delay = networkDelay }
     if delay > .zero { injected += 1 }
     return delay

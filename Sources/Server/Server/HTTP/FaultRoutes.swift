@@ -7,7 +7,8 @@ import FSSQLTypes
 enum FaultRoutes {
   private static let aheadMax: UInt64 = 10 * 365 * 86_400
   private static let names = [
-    "disk_delay", "disk_error", "disk_full", "network_delay", "drop_from", "clock_ahead", "datacenter_delay",
+    "disk_delay", "page_read_delay", "disk_error", "disk_full", "network_delay", "drop_from", "clock_ahead",
+    "datacenter_delay",
     "datacenter_cut", "loop_spin", "loop_sleep", "trap", "trap_kind", "trap_user", "trap_task", "trap_after",
   ]
 
@@ -19,7 +20,8 @@ enum FaultRoutes {
     do throws(Problem) {
       let object = try FlatObject(head.body, names: names)
       let change = FaultChange(
-        diskDelay: try delay("disk_delay", object), isDiskBroken: try isOn("disk_error", object),
+        diskDelay: try delay("disk_delay", object), pageReadDelay: try delay("page_read_delay", object),
+        isDiskBroken: try isOn("disk_error", object),
         isDiskFull: try isOn("disk_full", object), networkDelay: try delay("network_delay", object),
         dropFrom: try object["drop_from"].map(nodes), clockAhead: try object["clock_ahead"].map(ahead),
         datacenterDelay: try delay("datacenter_delay", object), isDatacenterCut: try isOn("datacenter_cut", object),

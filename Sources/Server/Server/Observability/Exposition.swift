@@ -1,3 +1,4 @@
+import FSNode
 import FSPrimitives
 
 /// Writes the Prometheus text format, version 0.0.4. Values are in base units, and names get the prefix `filestore_`.
@@ -82,17 +83,38 @@ package struct Exposition: Sendable {
     add(name, kind, help, lanes, [("", nanoseconds, true)])
   }
 
+  /// The same for several series, each with its labels.
+  mutating func seconds(
+    _ name: String, _ help: String, kind: String = "counter", by labels: [(String, UInt64)],
+    across lanes: Combination = .sum
+  ) {
+    add(name, kind, help, lanes, labels.map { ("{\($0)}", $1, true) })
+  }
+
+  mutating func histogram(_ name: String, _ help: String, labels: String, _ histogram: DecimalHistogram) {
+    let samples = Self.samples(labels, count: histogram.count, sum: histogram.sum) { histogram.forEachCumulative($0) }
+    add(name, "histogram", help, .sum, samples)
+  }
+
   package mutating func histogram(
     _ name: String, _ help: String, by label: String, _ values: [(String, Histogram)], across lanes: Combination = .sum
   ) {
-    var samples: [(String, UInt64, Bool)] = []
-    for (key, histogram) in values {
-      let labels = "\(label)=\"\(key)\""
-      histogram.forEachCumulative { samples.append(("_bucket{\(labels),le=\"\(Self.seconds($0))\"}", $1, false)) }
-      samples.append(("_bucket{\(labels),le=\"+Inf\"}", histogram.count, false))
-      samples += [("_sum{\(labels)}", histogram.sum, true), ("_count{\(labels)}", histogram.count, false)]
+    let samples = values.flatMap { key, histogram in
+      Self.samples("\(label)=\"\(key)\"", count: histogram.count, sum: histogram.sum) {
+        histogram.forEachCumulative($0)
+      }
     }
     add(name, "histogram", help, lanes, samples)
+  }
+
+  /// Returns the series of one histogram.
+  private static func samples(
+    _ labels: String, count: UInt64, sum: UInt64, forEachBucket: ((_ bound: UInt64, _ count: UInt64) -> Void) -> Void
+  ) -> [(String, UInt64, Bool)] {
+    var samples: [(String, UInt64, Bool)] = []
+    forEachBucket { samples.append(("_bucket{\(labels),le=\"\(seconds($0))\"}", $1, false)) }
+    samples.append(("_bucket{\(labels),le=\"+Inf\"}", count, false))
+    return samples + [("_sum{\(labels)}", sum, true), ("_count{\(labels)}", count, false)]
   }
 
   /// Formats nanoseconds as seconds without rounding: `0.0015` for 1 500 000.

@@ -38,6 +38,12 @@ struct NodeMetrics {
       "Internal commands applied, such as garbage collection of dropped data and old versions.",
       statistics.internalCommandsApplied)
     page.counter("entries_applied_total", "Log entries applied on this node.", statistics.entriesApplied)
+    page.histogram(
+      "apply_delay_seconds", "Time from the commit of a log entry, as this node learned it, until it was applied.",
+      labels: "lane=\"\(node.settings.me.node.lane.index)\"", node.applyDelays)
+    page.seconds(
+      "apply_oldest_age_seconds", "How long the oldest committed entry has been waiting to be applied.", kind: "gauge",
+      nanoseconds: node.oldestApplyDelay.rawValue, across: .max)
     page.counter("reads_total", "Reads served from the applied state.", statistics.reads)
     page.counter("read_rounds_total", "Reads that needed a quorum round to confirm leadership.", statistics.readRounds)
     page.counter(

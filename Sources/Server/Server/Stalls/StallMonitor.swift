@@ -15,11 +15,15 @@ final class StallMonitor {
   private static let samplePeriod = Nanoseconds.milliseconds(40)
   private static let framesMax = 12
 
+  private let ring: Ring
   private let log: Logger
   private var detector = StallDetector()
   private var history = StallHistory()
 
-  init(log: Logger) { self.log = log }
+  init(ring: Ring, log: Logger) {
+    self.ring = ring
+    self.log = log
+  }
 
   /// Starts to sample the calling thread's stack. If a system call filter forbids that, stalls are reported without a
   /// stack.
@@ -29,7 +33,7 @@ final class StallMonitor {
 
   /// Begins a turn after a wait that should have ended by `due`.
   func beginTurn(at now: Instant, due: Instant) {
-    if let stall = detector.beginTurn(at: now, due: due, cpuTime: threadCPUTime) { report(stall) }
+    if let stall = detector.beginTurn(at: now, due: due, polled: ring.polled, cpuTime: threadCPUTime) { report(stall) }
   }
 
   /// Begins an activity, and returns the current time.
@@ -93,7 +97,8 @@ final class StallMonitor {
     }
   }
 
-  func addMetrics(to page: inout Exposition) {
+  func addMetrics(to page: inout Exposition, lane: LaneID) {
+    detector.turnTimes.addMetrics(to: &page, lane: lane)
     page.counter(
       "loop_stalls_total", "Times that the event loop was held for over 10 ms.",
       by: history.totals.map { ("activity=\"\($0.activity.name)\",cause=\"\($0.cause.rawValue)\"", $0.count) })

@@ -14,6 +14,8 @@ import FSTransport
 /// node that is silent (Docs/Decisions/0061).
 final class WarningHandler {
   private static let requestsMax = 16
+  /// The catalog may be in the very shard whose delay is reported, and the warning must not wait for it.
+  private static let namesTimeoutWhileDelayed = Nanoseconds.milliseconds(200)
 
   private let node: Node
   private let lanes: Lanes
@@ -39,17 +41,18 @@ final class WarningHandler {
     requests += 1
     let hasStarted = sql.call(for: .task("warnings")) { [hasQuorum = node.knowsSystemLeader] fiber, engine in
       let session = SQLSessions.systemSession(on: fiber, engine)
-      let names = hasQuorum ? StorageNames(refreshingIn: session) : StorageNames(cachedIn: engine)
-      return WarningHandler.gather(on: fiber, ReportTranslator(names: names), snapshotAgeSeconds: snapshotAgeSeconds)
+      return WarningHandler.gather(on: fiber, snapshotAgeSeconds: snapshotAgeSeconds) { timeout in
+        hasQuorum ? StorageNames(refreshingIn: session, timeout: timeout) : StorageNames(cachedIn: engine)
+      }
     } then: {
       finish($0)
     }
     if !hasStarted { finish(rejection) }
   }
 
-  private static func gather(on fiber: SessionFiber, _ translator: ReportTranslator, snapshotAgeSeconds: UInt64)
-    -> Reply
-  {
+  private static func gather(
+    on fiber: SessionFiber, snapshotAgeSeconds: UInt64, names: (_ timeout: Nanoseconds?) -> StorageNames
+  ) -> Reply {
     let call = SessionCall.perform(.diagnostics(DiagnosticRequest(.workload, of: nil)))
     guard case .reply(let reply)? = fiber.execute(SessionRequest(.main, [call])).results.first else {
       return Reply(Problem(.notReady, "This node has failed or is stopping. Use another node."))
@@ -59,6 +62,8 @@ final class WarningHandler {
     guard let answers = try? DiagnosticAnswer.decodeAll(reply.body) else {
       return Reply(Problem(.internalError, "The reports of the nodes could not be read."))
     }
+    let isDelayed = answers.contains { $0.reply.body.withBytes { $0.contains(text: "\"apply_delays\"") } }
+    let translator = ReportTranslator(names: names(isDelayed ? namesTimeoutWhileDelayed : nil))
     var reports: [WorkloadReport] = []
     var missing: [String] = []
     for answer in answers {
