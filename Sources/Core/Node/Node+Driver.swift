@@ -191,6 +191,8 @@ extension Node {
   /// The memory that holds the bytes of every log write.
   package var logBlockMemory: UnsafeRawBufferPointer { lane.journal.blockMemory }
   package var storeStatistics: StoreStatistics { lane.store.statistics }
+  /// Whether discarded trees or released snapshots may still have pages.
+  package var hasPagesToFree: Bool { lane.store.mayHaveDiscarded }
   package var storeFreeSpace: StoreFreeSpace { lane.store.freeSpace }
   /// The size to which the page file may grow without a further loan, in pages.
   package var pageFileQuota: Int { Int(lane.store.quota.cap) }
@@ -426,6 +428,14 @@ package struct ReplicaView {
   package var totals: ShardTotals { replica.machine.totals }
   /// The number of snapshots that this process has installed.
   package var installed: UInt64 { replica.installed }
+  /// Whether the shard still has rows of a dropped table.
+  package var hasRowsToPurge: Bool { !replica.machine.catalog.dropping.isEmpty }
+  /// The next entry to apply, or nil if there is none or it is still being read.
+  package var nextCommitted: Entry? { replica.nextCommitted }
+  /// What the next command is waiting for, such as `a page` or `memory`. Nil if it needs only its share of a turn.
+  package var applyObstacle: String? {
+    replica.apply.awaitedPage != nil ? "a page" : replica.apply.applyStall.map { "\($0)" }
+  }
 
   /// A summary that stays equal as long as the log, state, members, term, vote and role do not change.
   package struct Marks: Equatable {

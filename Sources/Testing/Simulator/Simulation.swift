@@ -37,6 +37,7 @@
 // `simulate --sql` adds clients that run SQL (SQL/). Most of these runs are short, and have an `SQLFocus`.
 // `simulate --leases` has clients that hold leases and locks (ClientLeases/).
 // `simulate --watches` adds clients that watch keys (Changes/).
+// `simulate --bystander` measures how long small statements wait beside large work, without faults (Bystander/).
 // `simulate --standby` runs two linked clusters with a workload of their own (Datacenters/).
 // `simulate --witness` runs them with a third cluster and automatic failover (Failover/).
 //
@@ -103,6 +104,8 @@ package struct SimulationOptions: Sendable {
   package var witness = false
   /// The indexes of the planned faults to inject, or nil for all. See Shrinking.swift.
   package var faults: Set<Int>?
+  /// The large operation beside which to measure small statements, instead of any other workload and of all faults.
+  package var bystander: BystanderOptions?
   package init(seed: UInt64) { self.seed = seed }
 }
 
@@ -115,6 +118,8 @@ package struct SimulationResult: Sendable {
   package var counters: SimulationCounters
   /// The time from each leader kill to the next acknowledged write. Meaningful only with `killsLeaders`.
   package var failovers: [Nanoseconds]
+  /// The measurements of a run with `SimulationOptions.bystander`, as a row of a table.
+  var bystanderLine: String?
 }
 
 /// The world of one run.
@@ -133,6 +138,7 @@ final class Simulation {
   var watchers: WatchClients?
   var timeoutOperator: ElectionTimeoutOperator?
   var sql: SQLClients?
+  var bystander: BystanderRun?
   var clusterID = "00"
   /// In a run with a standby: the other cluster, and the clients of this one.
   weak var partner: Simulation?
@@ -228,12 +234,14 @@ final class Simulation {
       world.runWithWitness()
     } else if options.standby {
       world.runWithStandby()
+    } else if let bystander = options.bystander {
+      world.runWithBystander(bystander)
     } else {
       world.runToEnd()
     }
     return SimulationResult(
       seed: options.seed, violation: world.violation, traceHash: world.trace.hash, trace: world.trace.lines,
-      counters: world.counters, failovers: world.failovers.times)
+      counters: world.counters, failovers: world.failovers.times, bystanderLine: world.bystander?.report.line)
   }
 
   /// Formats and starts the cluster, and returns its fault plan.
@@ -248,6 +256,16 @@ final class Simulation {
       runsShardCommands: traits.hasPlacement)
     if traits.focus != .mixed { plan.shorten(to: traits.duration) }
     return plan
+  }
+
+  private func runWithBystander(_ options: BystanderOptions) {
+    network.fixedDelay = BystanderOptions.networkDelay
+    // The tables are created on a fast disk.
+    for machine in machines { machine.solidStateDisk = SolidStateDisk(readTime: .microseconds(100)) }
+    _ = bootstrap(createsTable: false)
+    bystander = BystanderRun(options, in: self)
+    sql = bystander?.clients
+    bystander?.run()
   }
 
   private func runToEnd() {

@@ -72,6 +72,34 @@ package enum SimulatorProgram {
     print("\(label)\(count) seeds passed (\(first.seed)...\(first.seed + count - 1))")
     return true
   }
+
+  /// Measures a bystander beside each operation, with `count` consecutive seeds, and prints a line for each run. Returns false after
+  /// the first seed in which a run has failed.
+  package static func runBystander(
+    beside operations: [BystanderOptions], _ first: SimulationOptions, count: UInt64,
+    starting: (SimulationOptions) -> Void = { _ in }
+  ) -> Bool {
+    for line in BystanderReport.heading { print(line) }
+    for seed in first.seed..<first.seed + count {
+      var failures: [String] = []
+      for operation in operations {
+        var options = first
+        options.seed = seed
+        options.bystander = operation
+        starting(options)
+        let result = Simulation.run(options)
+        for line in result.trace { print(line) }
+        print(result.bystanderLine ?? "", result.violation == nil ? "" : "FAILED")
+        guard let violation = result.violation else { continue }
+        failures.append("\(operation.operation.rawValue): \(violation)")
+        failures.append("seed \(seed) failed: \(violation.rule); replay: \(options.command)")
+      }
+      for line in failures { print(line) }
+      guard failures.isEmpty else { return false }
+    }
+    print("\(count) seeds passed (\(first.seed)...\(first.seed + count - 1))")
+    return true
+  }
 }
 
 extension SimulationOptions {
@@ -79,6 +107,7 @@ extension SimulationOptions {
   package var command: String {
     let usual = SimulationOptions(seed: seed)
     var words = ["simulate --seed \(seed)"]
+    if let bystander { words += bystander.arguments }
     if let placement { words.append(placement ? "--placement" : "--no-placement") }
     if let transactions { words.append(transactions ? "--transactions" : "--no-transactions") }
     if let changes { words.append(changes ? "--changes" : "--no-changes") }

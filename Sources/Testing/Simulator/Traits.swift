@@ -156,6 +156,10 @@ struct Traits {
     if !options.standby, [2, 6].contains(seed % 83 % 8) { upgradedAt = .zero + .seconds(8) }
     // The standby is compared with the primary's past.
     if options.standby { historyRetention = .seconds(30) }
+    if options.bystander != nil {
+      removeDisturbances()
+      return
+    }
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }
     if options.sql, options.scenario == nil { focus = options.focus ?? SQLFocus(seed: seed) }
     if focus != .mixed { concentrate(options) }

@@ -16,7 +16,7 @@ struct Simulate: ParsableCommand {
 
   @Option(help: "Run only this seed.") var seed: UInt64?
   @Option(help: "The first seed of a range.") var firstSeed: UInt64 = 1
-  @Option(help: "Number of seeds.") var seeds: UInt64 = 100
+  @Option(help: "Number of seeds (default: 100, or 1 with --bystander).") var seeds: UInt64?
   @Option(help: "Minimum load duration, in virtual seconds.") var seconds: UInt64 = 60
   @Option(help: "Minimum number of client requests per run.") var operations: UInt64 = 2000
   @Option(help: "Kill this many leaders under steady writes and report the failover times.") var kills: Int?
@@ -52,6 +52,12 @@ struct Simulate: ParsableCommand {
   @Flag(help: "Run clients that hold leases and locks. It is short for --sql --focus client-leases.") var leases = false
   @Flag(help: "Run two linked clusters, with switchovers and promotions.") var standby = false
   @Flag(help: "Run two linked clusters and a witness, with automatic failover.") var witness = false
+  @Option(help: "Measure the waits of small statements beside these large operations, e.g. delete,drop or all.")
+  var bystander: String?
+  @Option(help: "The time of a page read for --bystander. Waits are bounded only up to 1 (default: 1).")
+  var pageReadMs: UInt64?
+  @Option(help: "The page cache for --bystander, in MiB. The data is five times as large (default: 8).")
+  var cacheMib: Int?
   @Flag(help: "List the scenarios: failure mode, name and number of seeds.") var listScenarios =
     false
   @Flag(help: "Print the trace of each run.") var trace = false
@@ -73,6 +79,10 @@ struct Simulate: ParsableCommand {
       return
     }
     if let bug, let message = SimulatorProgram.plant(bug) { throw usageError(message) }
+    if let bystander { return try runBystander(beside: bystander) }
+    guard pageReadMs == nil, cacheMib == nil else {
+      throw usageError("--page-read-ms and --cache-mib require --bystander")
+    }
     let options = try options()
     if shrink {
       guard seed != nil else { throw usageError("--shrink requires --seed") }
@@ -91,9 +101,37 @@ struct Simulate: ParsableCommand {
       return
     }
     let passed = SimulatorProgram.run(
-      options, count: seed == nil ? seeds : 1,
+      options, count: seed == nil ? seeds ?? 100 : 1,
       needsCoverage: bug == nil && [.mixed, .clientLeases].contains(options.focus ?? .mixed),
       starting: starting)
+    if !passed { throw ExitCode(1) }
+  }
+
+  private func runBystander(beside list: String) throws {
+    var plain = SimulationOptions(seed: seed ?? firstSeed)
+    plain.recordsTrace = trace
+    guard try options().command == plain.command, kills == nil, faults == nil, !shrink else {
+      throw usageError("--bystander cannot be combined with other workloads or with faults")
+    }
+    guard (1...100).contains(pageReadMs ?? 1) else { throw usageError("--page-read-ms must be between 1 and 100") }
+    guard (4...256).contains(cacheMib ?? 4) else { throw usageError("--cache-mib must be between 4 and 256") }
+    let known = LargeOperation.allCases.map(\.rawValue)
+    let operations = try (list == "all" ? known : list.split(separator: ",").map(String.init)).map { name in
+      guard let operation = LargeOperation(rawValue: name) else {
+        throw usageError("unknown operation \(name); use all, or some of \(known.joined(separator: ","))")
+      }
+      var options = BystanderOptions(operation)
+      options.pageReadMilliseconds = pageReadMs ?? options.pageReadMilliseconds
+      options.cacheMebibytes = cacheMib ?? options.cacheMebibytes
+      return options
+    }
+    guard !operations.isEmpty else { throw usageError("--bystander requires an operation") }
+    Traps.watch()
+    let passed = SimulatorProgram.runBystander(beside: operations, plain, count: seed == nil ? seeds ?? 1 : 1) {
+      // A run takes seconds, so the previous line should appear at once, also in a file.
+      fflush(nil)
+      Traps.running($0.seed, command: $0.command)
+    }
     if !passed { throw ExitCode(1) }
   }
 

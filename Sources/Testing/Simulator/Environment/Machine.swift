@@ -24,6 +24,8 @@ final class Machine {
   /// The ID under which the checkers track this machine. It changes with each new disk.
   var tracked: NodeID
   var disk = VirtualDisk()
+  /// If set, it decides how long each operation of the disk takes.
+  var solidStateDisk: SolidStateDisk?
   var node: Node?
   /// The start records stored on the disk.
   var boots: Boots?
@@ -102,6 +104,8 @@ final class Machine {
   /// The peer memory stored on the disk.
   var peerMemory: PeerMemory { PeerMemory(file: disk.read(Self.peersName, offset: 0, count: PeerMemory.fileBytes)) }
   var isUp: Bool { node != nil }
+  /// The pages that have been read from a `solidStateDisk`.
+  var pagesRead: Int { solidStateDisk?.pagesRead ?? 0 }
 
   /// Converts world time to the machine's CLOCK_BOOTTIME.
   func clock(_ world: Instant) -> Instant {

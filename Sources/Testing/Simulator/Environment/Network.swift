@@ -7,6 +7,8 @@ struct Network {
   private var cuts: [Int]
   var lossPerMille: UInt64 = 0
   var slowPerMille: UInt64 = 0
+  /// If set, every payload takes this long.
+  var fixedDelay: Nanoseconds?
   private(set) var delivered = 0
   private(set) var lost = 0
   private(set) var duplicated = 0
@@ -41,6 +43,7 @@ struct Network {
   }
 
   private func delay(_ random: inout SeededRandom) -> Nanoseconds {
+    if let fixedDelay { return fixedDelay }
     let usual = Nanoseconds.microseconds(50 + random.below(400))
     guard slowPerMille > 0, random.chance(slowPerMille, outOf: 1000) else { return usual }
     return .milliseconds(1 + random.below(80))

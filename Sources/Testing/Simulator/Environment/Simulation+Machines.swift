@@ -59,6 +59,7 @@ extension Simulation {
     perform(effects, of: machine)
     node.checkInvariants(walkingLog: isWalkDue(machine, node))
     observe(machine, isTurnOver: true)
+    bystander?.observe(machine, node)
     shareDirectory(of: machine)
     checkDiskLoan(of: machine, node)
     timeoutOperator?.checkLeases(of: machine, node)
@@ -224,6 +225,9 @@ extension Simulation {
 
   /// Schedules the completion of a disk operation.
   func complete(_ completion: DiskCompletion, of machine: Machine) {
+    if let end = machine.solidStateDisk?.submit(completion, at: now) {
+      return queue.add(.disk(machine.index, generation: machine.generation, completion), at: end)
+    }
     var latency = Nanoseconds.microseconds(30 + random.below(120))
     if machine.isDiskSlow { latency = .milliseconds(5 + random.below(250)) }
     if now < machine.diskDelay.until { latency = latency + min(machine.diskDelay.each, machine.diskDelay.until - now) }

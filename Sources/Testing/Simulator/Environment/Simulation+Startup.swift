@@ -157,7 +157,21 @@ extension Simulation {
     }
   }
 
+  private func defaultSettings(_ machine: Machine, limits: NodeLimits) -> NodeSettings {
+    var settings = NodeSettings(
+      clusterName: "simulated", clusterID: clusterID, node: machine.id,
+      addresses: hosts.map { (node: $0.id, address: "\($0.id)") }, version: "0", limits: limits, seed: random.next())
+    // Some seeds stay at cluster version 2 for as long as its code exists.
+    settings.supportedVersions = .readable
+    return settings
+  }
+
   private func settings(_ machine: Machine) -> NodeSettings {
+    if let bystander = options.bystander {
+      var settings = defaultSettings(machine, limits: NodeLimits())
+      bystander.apply(to: &settings)
+      return settings
+    }
     var limits = NodeLimits()
     (limits.checkpointLogBytes, limits.requestsMax) = (traits.checkpointLogBytes, traits.requestsMax)
     limits.compareEvery = 16
@@ -189,11 +203,7 @@ extension Simulation {
     }
     // In most seeds, a checkpoint writes its pages one at a time, paced by log growth and time.
     if options.seed % 4 != 1 { limits.checkpointPagesAtOnce = 1 }
-    var settings = NodeSettings(
-      clusterName: "simulated", clusterID: clusterID, node: machine.id,
-      addresses: hosts.map { (node: $0.id, address: "\($0.id)") }, version: "0", limits: limits, seed: random.next())
-    // Some seeds stay at cluster version 2 for as long as its code exists.
-    settings.supportedVersions = .readable
+    var settings = defaultSettings(machine, limits: limits)
     if traits.isLogShort { settings.raft.cacheBytesMax = 1 << 10 }
     if traits.catchesUpSlowly {
       (settings.raft.pacedLagMin, settings.raft.appendBytesMax) = (1, 1 << 10)
@@ -273,6 +283,7 @@ extension Simulation {
   }
 
   private func storeLimits() -> StoreLimits {
+    if let bystander = options.bystander { return bystander.storeLimits }
     var limits = StoreLimits(
       framesMax: traits.resizesCaches ? CacheResizer.framesAtStart : 2048, pagesMax: traits.pagesMax)
     limits.growPages = 16
@@ -283,6 +294,7 @@ extension Simulation {
   }
 
   private func journalSettings() -> JournalSettings {
+    if let bystander = options.bystander { return bystander.journalSettings }
     var settings = JournalSettings()
     settings.segmentBytes = traits.isLogShort ? 64 << 10 : 512 << 10
     settings.logBytesMax = traits.logBytesMax

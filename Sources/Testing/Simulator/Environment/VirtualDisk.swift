@@ -64,7 +64,9 @@ struct VirtualDisk {
     grow(index, to: start + bytes.count)
     bytesWritten += bytes.count
     if !durable { files[index].undo.append((start, Array(files[index].bytes[start..<start + bytes.count]))) }
-    files[index].bytes.replaceSubrange(start..<start + bytes.count, with: bytes)
+    files[index].bytes.withUnsafeMutableBytes { file in
+      bytes.withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: file[start...]).copyMemory(from: $0) }
+    }
   }
 
   /// Flips bits on the disk, whether or not they have been synced.
@@ -142,7 +144,7 @@ struct VirtualDisk {
 
   private mutating func grow(_ index: Int, to count: Int) {
     guard files[index].bytes.count < count else { return }
-    files[index].bytes.append(contentsOf: repeatElement(0, count: count - files[index].bytes.count))
+    files[index].bytes.append(contentsOf: [UInt8](repeating: 0, count: count - files[index].bytes.count))
   }
 }
 

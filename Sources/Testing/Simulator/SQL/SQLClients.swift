@@ -36,6 +36,9 @@ final class SQLClients: ScriptedClient {
   var isActive: Bool { !world.isHealing && !isStopped }
   var focus: SQLFocus { world.traits.focus }
 
+  /// Whether sessions have the limits of a server, instead of small ones that the seed chooses.
+  var hasServerLimits: Bool { world.options.bystander != nil }
+
   var spreadsSessions: Bool {
     world.traits.lanes > 1 && world.options.spreadsSessions ?? (world.options.seed % 89 % 2 == 0)
   }
@@ -251,12 +254,13 @@ final class SQLClients: ScriptedClient {
   /// Returns the engine of the machine's current process.
   func engine(of machine: Machine) -> SQLEngine {
     if engines[machine.index]?.generation != machine.generation {
+      // An automatic ANALYZE would be a second large operation.
       let engine = SQLEngine(
         version: "0", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
-        plpgsql: PLpgSQL(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 1 << 20,
-        nonce: UInt32(truncatingIfNeeded: random.next()),
-        largeValues: LargeValueWorkload.settings(seed: world.options.seed), loads: chooseLoadSettings()
-      )
+        plpgsql: PLpgSQL(), budget: StatementBudget(bytes: hasServerLimits ? 1 << 30 : 64 << 20),
+        resultCacheBytes: 1 << 20, nonce: UInt32(truncatingIfNeeded: random.next()), autoAnalyze: !hasServerLimits,
+        largeValues: hasServerLimits ? LargeValueSettings() : LargeValueWorkload.settings(seed: world.options.seed),
+        loads: hasServerLimits ? LoadSettings() : chooseLoadSettings())
       engines[machine.index] = (machine.generation, engine)
     }
     guard let engine = engines[machine.index]?.engine else { preconditionFailure("the engine exists") }
@@ -268,15 +272,20 @@ final class SQLClients: ScriptedClient {
     return SessionID(lastSession)
   }
 
+  /// Returns a new connection, which receives replies until the run ends.
+  func connect(_ coroutine: Coroutine, to machine: Machine) -> SQLConnection {
+    let connection = SQLConnection(nextSessionID(), to: machine, engine: engine(of: machine), self, coroutine)
+    connections.append(connection)
+    return connection
+  }
+
   /// Runs `body` with a new connection. Returns false if it throws.
   func connected(
     _ coroutine: Coroutine, to chosen: Machine? = nil, as user: String = Role.administratorName,
     _ body: (SQLConnection) throws(SQLError) -> Void
   ) -> Bool {
-    let machine = chosen ?? world.machines[anyNode()]
-    let connection = SQLConnection(nextSessionID(), to: machine, engine: engine(of: machine), self, coroutine)
+    let connection = connect(coroutine, to: chosen ?? world.machines[anyNode()])
     connection.user = user
-    connections.append(connection)
     defer {
       connection.close()
       connections.removeAll { $0 === connection }

@@ -46,6 +46,10 @@ final class SQLConnection {
   private var directory = TableDirectory(generation: 0, tables: [], isStandby: false)
   private var rows: [[String]] = []
   private var afterFirstRows: (() -> Void)?
+  /// Called after each request to the node, with the time from its start to its reply.
+  var onRequestEnded: ((SessionRequest, Range<Instant>) -> Void)?
+  /// Most runs need none, because their sweeper runs continually.
+  var onSweepRequested: (() -> Void)?
 
   init(_ id: SessionID, to machine: Machine, engine: SQLEngine, _ clients: SQLClients, _ coroutine: Coroutine) {
     self.id = id
@@ -54,8 +58,8 @@ final class SQLConnection {
     self.clients = clients
     self.coroutine = coroutine
     generation = machine.generation
-    movePeriod = 1 << ((clients.focus == .mixed ? 2 : 4) * clients.random.below(4))
-    blockRows = 1 << Int(clients.random.below(5))
+    movePeriod = clients.hasServerLimits ? 4_096 : 1 << ((clients.focus == .mixed ? 2 : 4) * clients.random.below(4))
+    blockRows = clients.hasServerLimits ? 4_000 : 1 << Int(clients.random.below(5))
   }
 
   var isLost: Bool { clients.isStopped || machine.generation != generation || machine.node?.isOpen != true }
@@ -236,6 +240,8 @@ extension SQLConnection: SessionHost {
 
   func execute(_ request: SessionRequest) -> SessionReply {
     if clients.focus == .leases { stallSometimes(before: request) }
+    let start = clients.world.now
+    defer { onRequestEnded?(request, start..<clients.world.now) }
     onLane {
       guard !isLost else { return }
       reply = local?.start(request)
@@ -280,8 +286,7 @@ extension SQLConnection: SessionHost {
   func endVisit() { if clients.random.chance(1, outOf: 2) { leaveLane() } }
 
   func random() -> UInt64 { clients.random.next() }
-  /// The sweeper runs continually.
-  func requestSweep() {}
+  func requestSweep() { onSweepRequested?() }
 
   var now: Instant { machine.clock(clients.world.now) }
   var wallTime: Int64 { 1_768_478_400_000_000 + Int64(now.nanoseconds / 1_000) }

@@ -31,9 +31,9 @@ class ScriptedClient {
     world.queue.add(.scriptedTimer(world.requestNumber), at: world.now + pause)
   }
 
-  /// Sends a request. The reply is nil if the connection was refused or lost.
+  /// Sends a request. The reply is nil if the connection was refused or lost. Without a `timeout`, the seed chooses one.
   func call(
-    _ operation: ClientOperation, at node: Int, mayViolateConstraint: Bool = false,
+    _ operation: ClientOperation, at node: Int, mayViolateConstraint: Bool = false, timeout: Nanoseconds? = nil,
     then done: @escaping (NodeReply?) -> Void
   ) {
     world.requestNumber += 1
@@ -55,7 +55,7 @@ class ScriptedClient {
     world.trace.log(world.now, "scripted request \(number) to \(world.machines[node].id): \(operation)")
     let request = ClientRequest(
       number: number, client: Client.scriptedIndex, node: node, operation: operation,
-      timeout: .milliseconds(world.isHealing ? 5000 : 200 + random.below(5000)))
+      timeout: timeout ?? .milliseconds(world.isHealing ? 5000 : 200 + random.below(5000)))
     world.queue.add(.requestArrives(request), at: world.now + .microseconds(30 + random.below(200)))
   }
 

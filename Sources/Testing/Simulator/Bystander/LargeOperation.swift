@@ -1,0 +1,26 @@
+/// The large work beside which `simulate --bystander` measures small statements. `LargeWork` performs it.
+package enum LargeOperation: String, CaseIterable, Sendable {
+  case load
+  case delete
+  /// An update of an indexed column.
+  case update
+  case cascade
+  /// The same update, which is rolled back.
+  case rollback
+  case index
+  case concurrentIndex = "concurrent-index"
+  case analyze
+  case truncate
+  case drop
+  case expiry
+  /// Garbage collection after a long snapshot.
+  case garbageCollection = "gc"
+  case detach
+  case split
+  /// The scan of all stored tables at a pinned snapshot.
+  case backup
+  /// A follower restarts, and receives the entries that it has missed.
+  case catchUp = "catch-up"
+  /// A follower restarts after its leader has discarded those entries.
+  case snapshotCatchUp = "snapshot-catch-up"
+}
