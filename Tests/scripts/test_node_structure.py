@@ -8,7 +8,7 @@ from swift_sources import code, read_sources
 NODE_FILES = {"Node/Node.swift", "Node/Node+Driver.swift"}
 # From the lowest layer to the highest.
 LAYERS = [
-    ["Core", "DiskPool", "Shares", "Tracing", "Wire"],
+    ["Core", "DiskPool", "Shares", "Tracing", "Turns", "Wire"],
     ["Peers", "Routing", "Rendering"],
     ["Replication", "Reads", "MVCC", "LockDrain"],
     ["Transactions", "LockReclaim", "TableFences", "CachedTables"],

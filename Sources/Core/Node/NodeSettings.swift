@@ -111,16 +111,10 @@ package struct NodeLimits: Sendable {
   package var replyBytesMax = 256 << 20
   /// The size of one page of a stream. The reader requests the next page when it has consumed most of the current one.
   package var streamPageBytes = 1 << 20
-  /// The apply budget per turn: command bytes plus `Applier.commandCost` per command. It amounts to about 2 ms, so that
-  /// a backlog does not delay heartbeats, votes and requests. Commands are never split, and at least one is applied.
-  package var applyBytesMax = 2 << 20
-  /// A second apply budget per turn, in changes to the tree (`ShardMachine.stagedWork`). It limits the commands that are small but
-  /// change many entries, such as those that store or resolve intents.
-  package var applyChangesMax = 4_096
+  /// The work of one turn, which `TurnBudget` divides. It takes about 2 ms, so that a backlog does not delay heartbeats and votes.
+  package var turnWork = Work(units: 2_000)
   /// A follower with more unapplied log than this, in bytes, reports `CapacityLevel.applying` until half of it is left.
   package var leaderBacklogBytesMax = 4 << 20
-  /// The rows of transactions that one turn handles before large requests have to wait. See `TurnBudget`.
-  package var turnRowsMax = 2_048
   /// Bytes of the newest entries after the checkpoint that startup keeps in memory. Older entries are reread when they
   /// are applied or sent.
   package var recoveredBytesMax = 32 << 20
@@ -171,7 +165,7 @@ package struct NodeLimits: Sendable {
   /// The total rate at which returning followers gain on the leaders on this node while no commit waits for them. Each
   /// message counts as `RaftSettings.appendBytesMax`, even if it has a single larger entry.
   package var catchUpBytesPerSecond: UInt64 = 16 << 20
-  /// The rate at which such a follower applies the entries it recovered from its own log, counted like `applyBytesMax`.
+  /// The rate at which such a follower applies the entries it recovered from its own log. A unit of `Work` counts as 1 KiB.
   package var replayBytesPerSecond: UInt64 = 96 << 20
   /// The size of one payload to a peer. A single larger message exceeds it.
   package var payloadBytes = 256 << 10

@@ -42,7 +42,7 @@ import Testing
   private let begin = SessionCall.begin(.readCommitted, user: "ada")
 
   @Test func largeRequestsWaitForTheNextBudgetButSmallOnesDoNot() throws {
-    let world = try World { $0.turnRowsMax = 100 }
+    let world = try World { $0.turnWork = .rows(100) }
     let ranges: [Range<Int64>] = [0..<100, 100..<200, 200..<300, 300..<301]
     for session in ranges.indices { #expect(world.run([begin], by: UInt64(session))) }
     for (session, range) in ranges.enumerated() {
@@ -57,7 +57,7 @@ import Testing
   }
 
   @Test func smallCommandsWithManyChangesAreAppliedOverSeveralTurns() throws {
-    let world = try World { $0.applyChangesMax = 100 }
+    let world = try World { $0.turnWork = .changes(100) }
     #expect(world.run([begin, .lock(world.keys(0..<600), SessionLock(.update)), world.deletions(0..<600)]))
     world.harness.start([.storeWrites], in: SessionID(1), on: world.machine)
     world.harness.settle()
@@ -68,7 +68,7 @@ import Testing
 
   /// The coordinator buffers 4 writes in a step, and stores or validates 16.
   @Test func aTransactionIsBufferedStoredAndValidatedInSteps() throws {
-    let world = try World { $0.turnRowsMax = 4 }
+    let world = try World { $0.turnWork = .rows(4) }
     let lock = SessionCall.lock(world.keys(0..<100), SessionLock(.update))
     #expect(world.run([begin, lock, world.deletions(10..<60), .storeWrites]))
     #expect(world.machine.node.transactionGauges.locks == 50)

@@ -62,7 +62,7 @@ final class Lane {
     system = opened.shards.replicas[0]
     self.boot = boot
     self.now = now
-    budget = TurnBudget(rowsMax: opened.settings.limits.turnRowsMax)
+    budget = TurnBudget(limit: opened.settings.limits.turnWork)
     tracer = Tracer(seed: ~settings.seed ^ boot << 32 ^ UInt64(settings.me.node.rawValue) << 48)
   }
 
@@ -90,6 +90,7 @@ final class Lane {
   /// Continues a flow later, in the same trace.
   func resume(at time: Instant, _ task: @escaping () -> Void) { tasks.at(time, tracer.continuing(task)) }
   func resumeSoon(_ task: @escaping () -> Void) { tasks.soon(tracer.continuing(task)) }
+  func resumeInBackground(_ task: @escaping () -> Void) { tasks.inBackground(tracer.continuing(task)) }
 
   func advance(to time: Instant) { now = max(now, time) }
   func noteWallClock(_ time: DateTime) { wallClock = (time, now) }
@@ -101,7 +102,7 @@ final class Lane {
   func noteWork() { hasWork = true }
   func finishTurn() {
     hasWork = false
-    budget.reset()
+    if !budget.isRenewedByDriver { budget.renew(at: now) }
   }
 
   func markOpen() { isOpen = true }

@@ -131,6 +131,7 @@ final class TurnScheduler {
         min(earliest, router.routing.dueAt), min(backgroundWorkDeadline(seenAt: now), catchUpPacer.catchingUp.turnDueAt)
       )
       earliest = min(earliest, max(lane.now, min(lane.tasks.dueAt, reencryptor.dueAt)))
+      if lane.budget.hasDeniedWork { earliest = min(earliest, lane.now) }
       if !peerSet.peers.isEmpty { earliest = min(earliest, liveness.heartbeats.dueAt, fencing.state.nextDeadline) }
     }
     earliest = min(earliest, spaceManager.hasMoreToReclaim ? lane.now : applier.applyDeadline)
@@ -210,7 +211,6 @@ final class TurnScheduler {
       spaceManager.logShortageChange()
       settleTouched()
     }
-    applier.resetBudget()
     router.resetReplyBytes()
     fencing.writePeerMemoryWhenDue()
     leadership.reportDrained()

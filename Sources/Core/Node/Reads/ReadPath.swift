@@ -196,7 +196,7 @@ final class ReadPath {
   private func waitForTurn(_ handle: RequestHandle) {
     let stage = RequestStage.waitingForTurn(isReadable: true)
     router.setStage(stage, of: handle)
-    lane.tasks.soon { [self] in if router.requests[handle]?.stage == stage { runRead(handle) } }
+    lane.tasks.inBackground { [self] in if router.requests[handle]?.stage == stage { runRead(handle) } }
   }
 
   /// Handles a read whose result depends on the outcome of a prepared transaction.

@@ -144,6 +144,11 @@ final class ReplicaReader {
     lane.tasks.soon { [self] in if router.requests.stage(of: handle) == .waitingForReadIndex { run(handle) } }
   }
 
+  private func runInBackground(_ handle: RequestHandle) {
+    router.setStage(.waitingForReadIndex, of: handle)
+    lane.tasks.inBackground { [self] in if router.requests.stage(of: handle) == .waitingForReadIndex { run(handle) } }
+  }
+
   /// Runs a read for which the replica is current enough, also after a page has arrived.
   func run(_ handle: RequestHandle) {
     guard let request = router.requests[handle] else { return }
@@ -153,7 +158,7 @@ final class ReplicaReader {
     }
     do throws(PageMissing) {
       if case .shard(let read) = request.operation {
-        guard !lane.budget.defers(read) else { return runSoon(handle) }
+        guard !lane.budget.defers(read) else { return runInBackground(handle) }
         guard let response = try response(to: read, at: replica) else { return decline(handle) }
         lane.statistics.replicaTransactionReads += 1
         noteServed(request, at: replica)

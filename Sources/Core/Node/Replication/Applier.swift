@@ -33,6 +33,7 @@ final class Applier {
   private let lane: Lane
   private let store: Store
   private let journal: Journal
+  private let budget: TurnBudget
   private let system: Replica
   private let replicaSet: ReplicaSet
   private let pageLoader: PageLoader
@@ -42,12 +43,13 @@ final class Applier {
 
   /// The replicas that have, or recently had, committed entries to apply.
   private(set) var unapplied: [Replica] = []
+  private enum Role { case leader, follower, catchingUp }
+  /// The role of the replica that is applying.
+  private var role = Role.leader
   /// Guards against re-entry while an entry is being applied.
   private var isApplying = false
-  /// The part of `NodeLimits.applyBytesMax` that is left in this turn.
-  private var applyBudget: Int
-  /// The same for `NodeLimits.applyChangesMax`.
-  private var changeBudget: Int
+  /// A paced replay stops once the turn has been charged this much. Nil outside `replayShare`.
+  private var replayUntil: Work?
   /// Prefetch state for the entry being applied.
   private let lookahead = Lookahead()
   /// Commands that ran out of memory are retried once the number of frozen pages has dropped to this.
@@ -66,20 +68,19 @@ final class Applier {
     self.lane = lane
     store = lane.store
     journal = lane.journal
+    budget = lane.budget
     system = lane.system
     self.replicaSet = replicaSet
     self.pageLoader = pageLoader
     self.spaceBudget = spaceBudget
     self.raftDriver = raftDriver
     self.readPath = readPath
-    applyBudget = lane.settings.limits.applyBytesMax
-    changeBudget = lane.settings.limits.applyChangesMax
   }
 
-  @inline(__always) private var hasBudget: Bool { applyBudget > 0 && changeBudget > 0 }
-
-  /// The fixed cost of a command, in bytes. A 1 KiB row takes about twice as long to apply as a 100-byte row.
-  private static let commandCost = 1 << 10
+  @inline(__always) private var hasBudget: Bool {
+    guard let replayUntil else { return budget.allowsApplying }
+    return budget.allowsApplying && budget.spent < replayUntil
+  }
 
   /// The earliest time at which applying can continue.
   var applyDeadline: Instant {
@@ -139,6 +140,7 @@ final class Applier {
   func applyCommitted(_ replica: Replica) {
     guard canApply(replica), !isApplying else { return noteUnapplied(replica) }
     isApplying = true
+    role = replica.isLeader ? .leader : replica.raft.isCatchingUp ? .catchingUp : .follower
     let appliedAny = isReplayPaced(replica) ? replayShare(of: replica) : applyShare(of: replica)
     isApplying = false
     noteUnapplied(replica)
@@ -159,14 +161,8 @@ final class Applier {
     }
   }
 
-  /// Discards the rest of this turn's apply budget.
-  func exhaustBudget() { applyBudget = 0 }
-
-  /// Restores the apply budget for the next turn.
-  func resetBudget() {
-    applyBudget = lane.settings.limits.applyBytesMax
-    changeBudget = lane.settings.limits.applyChangesMax
-  }
+  /// Ends applying for this turn, after a step of a command that takes several turns.
+  func exhaustBudget() { budget.spendOnApplying(min(budget.limit, budget.stepWork * 2), isCatchingUp: true) }
 
   /// Queues the replica for a later turn if it has entries left to apply.
   private func noteUnapplied(_ replica: Replica) {
@@ -257,11 +253,10 @@ final class Applier {
         if replica.apply.awaitedPage != nil { loadAhead(replica, entry, cursor) }
         return false
       }
-      guard count(outcome, replica) else {
+      guard count(outcome, replica, bytes: range.count) else {
         replica.apply.cursor = cursor
         throw .invalid("it has a command that this version does not know; upgrade this node")
       }
-      applyBudget -= range.count + Self.commandCost
       if !replica.proposals.appended.isEmpty { replyToApplied(replica, entry, cursor.ordinal, outcome) }
       cursor.advance(over: range)
       replica.latestVersion = version
@@ -284,32 +279,39 @@ final class Applier {
     }
   }
 
-  /// Counts an applied command as either internal or a client's. Returns false if the command was unknown.
-  private func count(_ outcome: CommandResult, _ replica: Replica) -> Bool {
+  /// Counts an applied command as either internal or a client's, and charges it. Returns false if the command was unknown.
+  private func count(_ outcome: CommandResult, _ replica: Replica, bytes: Int) -> Bool {
+    var work = Work.command + .bytes(bytes)
     switch outcome {
     case .unknownCommand: return false
     case .row:
       lane.statistics.commandsApplied += 1
+      charge(work, isClientWrite: true)
       return true
     case .transaction:
       lane.statistics.commandsApplied += 1
-      applyBudget -= 8 * Self.commandCost
+      work += .transactionCommand
     case .advanced, .expired, .recordsExpired, .tableRemoved, .jobSet, .jobRejected, .splitMergeApplied, .splitPending,
       .partStaged, .definitionPending, .laneLeaseApplied:
       lane.statistics.internalCommandsApplied += 1
     case .purged:
       lane.statistics.internalCommandsApplied += 1
-      // The command is small but reads the rows that it removes.
-      applyBudget -= 128 * Self.commandCost
+      work += .purgeCommand
     case .partApplied:
       lane.statistics.internalCommandsApplied += 1
       replica.apply.isInBatch = true
       // The command is small but processes a whole part.
-      applyBudget -= TableLimits.partBytesMax
+      work += .bytes(TableLimits.partBytesMax)
     default: lane.statistics.commandsApplied += 1
     }
-    changeBudget -= replica.machine.stagedWork
+    charge(max(work, .changes(replica.machine.stagedWork)), isClientWrite: outcome.endsClientWrite)
     return true
+  }
+
+  /// A follower sees no requests, but the leader's clients wait for its acknowledgements. So their commands count as activity.
+  @inline(__always) private func charge(_ work: Work, isClientWrite: Bool) {
+    budget.spendOnApplying(work, isCatchingUp: role == .catchingUp)
+    if role == .follower, isClientWrite, !budget.isLarge(work) { budget.noteSmallRequest() }
   }
 
   private func startedCursor(_ replica: Replica, _ entry: Entry) throws(DecodeError) -> EntryCursor {
@@ -425,13 +427,13 @@ final class Applier {
 
   /// Applies an eighth of a turn's budget if the pace allows it. Returns false if no entry was completed.
   private func replayShare(of replica: Replica) -> Bool {
-    guard lane.now >= replayAt, applyBudget > 0 else { return false }
-    let (budget, share) = (applyBudget, min(applyBudget, lane.settings.limits.applyBytesMax / 8 + 1))
-    applyBudget = share
+    guard lane.now >= replayAt, hasBudget else { return false }
+    let before = budget.spent
+    replayUntil = before + max(budget.limit / 8, .command)
     let appliedAny = applyShare(of: replica)
-    let used = share - applyBudget
-    applyBudget = budget - used
-    replayAt = lane.now + Nanoseconds(bytes: used, perSecond: lane.settings.limits.replayBytesPerSecond)
+    replayUntil = nil
+    let usedBytes = (budget.spent - before).units << 10
+    replayAt = lane.now + Nanoseconds(bytes: usedBytes, perSecond: lane.settings.limits.replayBytesPerSecond)
     return appliedAny
   }
 
@@ -489,5 +491,15 @@ final class Applier {
     precondition(replica.appliedIndex <= replica.raft.commitIndex, "only committed entries are applied")
     precondition(
       !replica.apply.isUnapplied || unapplied.contains { $0 === replica }, "a replica flagged as unapplied is listed")
+  }
+}
+
+extension CommandResult {
+  /// Whether the command was a client's whole write: a batch, or a commit in one phase.
+  fileprivate var endsClientWrite: Bool {
+    switch self {
+    case .batch, .transaction(_, .status(.committed, _)): true
+    default: false
+    }
   }
 }

@@ -97,6 +97,10 @@ final class RequestRouter {
   func admit(_ request: PendingRequest) {
     lane.noteWork()
     if let problem = rejection(of: request) { return deliver(request.origin, Reply(problem)) }
+    switch request.origin {
+    case .client, .peer: lane.budget.noteRequest(request.operation)
+    default: break
+    }
     if case .client = request.origin, request.shard == system.shard || lane.catalog.hasFenceMarkers,
       lane.hooks.sqlTables.concernsSQL(request.operation)
     {

@@ -30,7 +30,8 @@ extension NodeSession: LocalReads {
 
   /// A transaction writes a catalog's version only when it checks none any more, so its own writes do not matter.
   func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?) -> Bool {
-    components.directReads.hasRow(key, equalTo: row, at: timestamp)
+    components.lane.budget.noteStatement(of: id)
+    return components.directReads.hasRow(key, equalTo: row, at: timestamp)
       || components.leases.confirm(key, hasRow: row, at: timestamp)
   }
 
@@ -58,7 +59,9 @@ extension NodeSession: LocalReads {
     -> DirectScan
   {
     guard slot(name).transaction?.allowsDirectScans ?? true else { return .declined }
-    return range.borrowed { components.directReads.scan($0, at: timestamp, into: block) }
+    let outcome = range.borrowed { components.directReads.scan($0, at: timestamp, into: block) }
+    components.lane.budget.noteRead(rows: block.count, of: id)
+    return outcome
   }
 
   func get(

@@ -137,6 +137,7 @@ final class NodeSession: LocalSession {
     precondition(current == nil, "a session has one request at a time")
     let run = Run(request, now: lane.now)
     current = run
+    if let call = request.calls.first { lane.budget.noteCall(call, of: id) }
     if lane.fault == nil, !lane.isClosing {
       lane.tracer.within(request.trace) { proceed(run) }
     } else {

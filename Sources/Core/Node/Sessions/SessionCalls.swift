@@ -325,7 +325,7 @@ final class SessionCalls {
     _ changes: ArraySlice<(key: [UInt8], row: [UInt8]?)>, in transaction: Transaction,
     then done: @escaping ShardClient.Completion
   ) {
-    let part = changes.prefix(lane.settings.limits.turnRowsMax)
+    let part = changes.prefix(lane.budget.stepRows)
     // A session that has taken the locks of several statements at once sends their writes in separate calls.
     let mayLackLocks = transaction.hasStoredLocks || !transaction.tablesWithIntents.isEmpty
     let stored = mayLackLocks ? part.map { $0.key }.filter { !transaction.buffer.canWrite($0) } : []
@@ -340,7 +340,7 @@ final class SessionCalls {
     if let problem = statements.buffer(part, in: transaction) { return done(problem) }
     guard part.count < changes.count else { return coordinator.relieveMemory(transaction, until: deadline, then: done) }
     func writeRest() {
-      lane.resumeSoon { [self] in
+      lane.resumeInBackground { [self] in
         if transaction.end == nil { write(changes[part.endIndex...], in: transaction, then: done) } else { done(nil) }
       }
     }

@@ -176,8 +176,8 @@ extension Simulation {
     (limits.checkpointLogBytes, limits.requestsMax) = (traits.checkpointLogBytes, traits.requestsMax)
     limits.compareEvery = 16
     limits.idempotencyTime = traits.idempotencyTime
-    if traits.appliesSlowly { limits.applyBytesMax = 1 }
-    if options.seed % 7 == 5 { (limits.applyChangesMax, limits.turnRowsMax) = (8, 8) }
+    if options.seed % 7 == 5 { limits.turnWork = Work(units: 32) }
+    if traits.appliesSlowly { limits.turnWork = Work(units: 1) }
     if traits.stagesBatches { limits.partOperations = 1 }
     if traits.hasNarrowWindow { limits.windowBytes = options.seed % 2 == 0 ? 1 : 400 }
     if options.seed % 3 == 0 { (limits.smallForwardBytes, limits.forwardWindowBytes) = (64, 150) }

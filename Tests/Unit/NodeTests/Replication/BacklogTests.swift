@@ -38,7 +38,7 @@ import Testing
 
   @Test func eachTurnAppliesOnlyItsBudget() throws {
     var limits = NodeLimits()
-    limits.applyBytesMax = 1
+    limits.turnWork = .command
     let world = try Harness(1, limits: limits)
     let node = try world.elect()
     world.request(node, Harness.createTable)

@@ -111,7 +111,7 @@ import Testing
   /// Restarts the lagging follower with a log that its checkpoint does not cover. It replays 50 commands per second.
   private func restartLaggingFollower() throws -> (world: Harness, leader: Harness.Machine, back: Harness.Machine) {
     let (world, leader, back) = try makeLaggingFollower {
-      ($0.recoveredBytesMax, $0.applyBytesMax, $0.replayBytesPerSecond) = (0, 1, 55_000)
+      ($0.recoveredBytesMax, $0.turnWork, $0.replayBytesPerSecond) = (0, .command, 50 << 10)
     }
     world.pass(.seconds(4))
     try world.restart(try #require(world.machines.firstIndex { $0 === back }))

@@ -16,7 +16,7 @@ import struct FSTables.IdempotencyKey
   /// Each part has one row, each turn applies one command, and a checkpoint begins whenever possible.
   init() throws {
     var limits = NodeLimits()
-    (limits.partOperations, limits.applyBytesMax, limits.checkpointLogBytes) = (1, 1, 1)
+    (limits.partOperations, limits.turnWork, limits.checkpointLogBytes) = (1, .command, 1)
     (limits.stagedBytesMax, limits.deadlineMax, limits.idempotencyTime) = (2000, .seconds(3), .seconds(10))
     world = try Harness(3, limits: limits)
     world.request(try world.elect(), Harness.createTable)

@@ -93,6 +93,8 @@ final class Harness {
     var losesPageReads = false
     /// The largest number of page reads issued in one turn.
     var pageReadsPerTurnMax = 0
+    /// Whether further turns would run requests that wait for the budget.
+    var hasBackgroundTasks: Bool { node.lane.tasks.hasBackgroundTasks && node.failure == nil && !node.lane.isClosing }
     /// The number of log reads performed.
     var readCount = 0
     /// The scrub reads and the times they were issued. They all fail while `failsScrubs` is set.
@@ -294,7 +296,7 @@ final class Harness {
         deliver(machine, .turnEnded)
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
-        if perform(effects, machine) { hasProgress = true }
+        if perform(effects, machine) || machine.hasBackgroundTasks { hasProgress = true }
         machine.node.checkInvariants()
       }
     }

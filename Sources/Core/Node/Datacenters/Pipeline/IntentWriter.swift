@@ -84,7 +84,7 @@ struct IntentWriter {
 
   /// Divides rows into the work of one turn each.
   private func chunks(of rows: [LinkRow]) -> [ArraySlice<LinkRow>] {
-    let countMax = lane.settings.limits.turnRowsMax
+    let countMax = lane.budget.stepRows
     var chunks: [ArraySlice<LinkRow>] = []
     var start = 0
     var bytes = 0

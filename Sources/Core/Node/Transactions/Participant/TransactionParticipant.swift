@@ -104,7 +104,7 @@ final class TransactionParticipant {
     }
     let stage = RequestStage.waitingForTurn(isReadable: false)
     router.setStage(stage, of: handle)
-    lane.tasks.soon { [router] in if router.requests[handle]?.stage == stage { router.route(handle) } }
+    lane.tasks.inBackground { [router] in if router.requests[handle]?.stage == stage { router.route(handle) } }
     return false
   }
 

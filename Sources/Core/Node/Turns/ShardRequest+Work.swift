@@ -1,24 +1,5 @@
 import FSTables
 
-/// Limits the rows of transactions that one turn locks, reads, buffers or proposes (Docs/Decisions/0105).
-///
-/// Each request is bounded, but any number of them can arrive together. Once the budget is spent, a large request waits in the
-/// `TaskQueue`. The tasks of a turn have a budget of their own, so new requests cannot starve them. Small requests never wait.
-final class TurnBudget {
-  private let rowsMax: Int
-  @exclusivity(unchecked) private var spentRows = 0
-
-  init(rowsMax: Int) { self.rowsMax = rowsMax }
-
-  var isExhausted: Bool { spentRows >= rowsMax }
-
-  func spend(rows: Int) { spentRows += rows }
-  func reset() { spentRows = 0 }
-
-  /// Returns whether a request has to wait for a later budget.
-  func defers(_ request: ShardRequest) -> Bool { isExhausted && request.rowCount > rowsMax / 64 }
-}
-
 extension ShardRequest {
   /// What a range counts as if the number of its rows is not known.
   fileprivate static let rangeRows = 1_000
@@ -32,7 +13,7 @@ extension ShardRequest {
     case .check(let checks, _, _): checks.count
     case .write(let write): write.rowCount
     // An entry of a run is neither copied nor locked.
-    case .stage(let run): run.entries.count / 4 + 1
+    case .stage(let run): run.entries.count / 2 + 1
     case .commit(let writes, let checks): writes.count + checks.count
     case .scan(_, let limit, _): limit
     case .scanRanges(let ranges, let limit, _): max(ranges.count, limit)
@@ -40,6 +21,8 @@ extension ShardRequest {
     default: 1
     }
   }
+
+  var work: Work { .rows(rowCount) }
 }
 
 extension ShardResponse {
