@@ -16,6 +16,9 @@ package enum ChangeOutcome: Equatable {
 struct ChangeIndexReader {
   let applied: ShardView
 
+  /// A round that has missed a page ends there once it has read this many leaves. A shorter one waits, and reads them again.
+  private static var repeatedLeavesMax: Int { 16 }
+
   private var locks: TableLockLookup { TableLockLookup(applied: applied) }
   private var transactions: TransactionLookup { TransactionLookup(applied: applied) }
 
@@ -75,21 +78,29 @@ struct ChangeIndexReader {
     }
     guard applied.totals.changes.bytes > 0 else { return response }
     var count = 0
+    var leaves = 0
     var last = after
     do throws(PageMissing) {
-      let cursor = try applied.cursor()
-      var isOn = try cursor.seek(atOrAfter: ChangeKey.start(of: after + 1))
+      let cursor = try applied.store.cursor(applied.shard)
+      var isOn = try ChangeKey.start(of: after + 1).withBytes { (start) throws(PageMissing) in
+        try cursor.seek(atOrAfter: start)
+      }
       while count < request.entriesMax {
-        guard isOn, let timestamp = ChangeKey.timestamp(of: try cursor.key()), timestamp <= response.resolved else {
-          return response
+        guard isOn else { return response }
+        let run = try cursor.run(forward: true, bound: nil)
+        for index in 0..<min(run.count, request.entriesMax - count) {
+          guard let timestamp = ChangeKey.timestamp(of: run[index].key), timestamp <= response.resolved else {
+            return response
+          }
+          response.first = response.first ?? timestamp
+          count += 1
+          last = timestamp
         }
-        response.first = response.first ?? timestamp
-        count += 1
-        last = timestamp
-        isOn = try cursor.next()
+        leaves += 1
+        if count < request.entriesMax { isOn = try cursor.skip(run) }
       }
     } catch {
-      guard count > request.entriesMax / 8 else { throw error }
+      guard count > request.entriesMax / 8 || leaves >= Self.repeatedLeavesMax else { throw error }
     }
     response.resolved = last
     return response

@@ -101,7 +101,7 @@ struct RowReader {
     }
     switch view.kind {
     case .get: return try read.get(bytesMax: limits.rowBytesMax, &out)
-    case .lookup: return try read.lookup(limits, &progress, &out)
+    case .lookup: return try read.lookup(limits, transactions, &progress, &out)
     case .scan: return try read.scan(in: applied.span, limits, &progress, &out)
     }
   }
@@ -114,14 +114,13 @@ struct RowReader {
     return true
   }
 
-  /// Returns a prepared transaction whose outcome the read depends on.
+  /// Returns a prepared transaction whose outcome a get or a scan depends on. A lookup checks each key when it reads that key, so
+  /// that a retry does not check them all again.
   @inline(never) private func blocker(of view: ReadView) throws(PageMissing) -> Participant? {
     if let range = view.range { return try transactions.blocker(in: range, at: view.snapshot) }
     var keys = view.keys
-    while let key = keys.next() {
-      if let other = try transactions.writer(of: key), other.blocksRead(at: view.snapshot) { return other }
-    }
-    return nil
+    guard let key = keys.next(), let other = try transactions.writer(of: key) else { return nil }
+    return other.blocksRead(at: view.snapshot) ? other : nil
   }
 
   /// Returns an error outcome unless `snapshot` lies between the horizon and the latest version.
@@ -246,17 +245,23 @@ private struct TableRead {
   }
 
   func lookup(
-    _ limits: PageLimits, _ progress: inout ReadProgress, _ out: inout [UInt8]
+    _ limits: PageLimits, _ transactions: TransactionLookup, _ progress: inout ReadProgress, _ out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
     var reader = reader
     guard let count = number(&reader, UInt16.self) else { return .malformed }
+    let mayMeetIntents = transactions.applied.totals.transactions.participants > 0
     let start = progress.start ?? 0
     if progress.rows == 0 { printer.openList(&out) }
     for i in 0..<Int(count) {
       guard let key = sized(&reader), isKey(key) else { return .malformed }
       if i < progress.rows { continue }
       let found: BoundedValue?
-      do throws(PageMissing) { found = try value(key, bytesMax: limits.rowBytesMax) } catch {
+      do throws(PageMissing) {
+        if mayMeetIntents, let other = try transactions.writer(of: key), other.blocksRead(at: snapshot?.version) {
+          return .blocked(by: other.id.begin)
+        }
+        found = try value(key, bytesMax: limits.rowBytesMax)
+      } catch {
         noteMisses(ahead: reader)
         throw error
       }

@@ -141,7 +141,9 @@ struct TransactionLookup {
 
   /// Visits, in scan order, the entries for the rows in `range` whose keys are `kind`, the row's key and `suffixBytes`
   /// more. `visit` returns the bytes that it has read. Returns the part of the range that fit the limits of a request,
-  /// or that was visited until `isFull`.
+  /// or that was visited until `isFull` or a missing page. In the last case, `visit` may also have seen entries of the next row.
+  ///
+  /// `visit` may move the cursor to another entry of the same row.
   func visitEntries(
     of kind: UInt8, suffixBytes: Int, in range: KeyRange, until isFull: () -> Bool = { false },
     _ visit: (_ row: [UInt8], TreeCursor) throws(PageMissing) -> Int
@@ -152,6 +154,8 @@ struct TransactionLookup {
       ? try cursor.seek(before: [kind] + range.upper.dropFirst())
       : try cursor.seek(atOrAfter: [kind] + range.lower.dropFirst())
     var last = [UInt8]()
+    // The last row of which all entries have been visited.
+    var completed = [UInt8]()
     var count = 0
     var bytes = 0
     do throws(PageMissing) {
@@ -162,16 +166,17 @@ struct TransactionLookup {
           return range.through(last)
         }
         if range.contains(row) {
+          if row != last { completed = last }
           bytes += try visit(row, cursor)
           last = row
+          if suffixBytes == 0 { completed = row }
           count += 1
         }
         isOn = range.isDescending ? try cursor.previous() : try cursor.next()
       }
     } catch {
-      // With one entry per row, the progress so far is usable. Otherwise the last row may have further entries.
-      guard suffixBytes == 0, count > 0 else { throw error }
-      return range.through(last)
+      guard !completed.isEmpty else { throw error }
+      return range.through(completed)
     }
     return range
   }

@@ -278,8 +278,8 @@ struct TransactionReader {
     // If the table has not changed since the snapshot, its latest rows are read, and the tombstones need no search.
     let lastChange = changeTimes?[StateKey.table(of: here.lower)]
     let visible = lastChange.map { $0 <= timestamp } == true ? Timestamp(.max) : timestamp
-    // The first intent can be far ahead of the scan, as while a load is resolved. The rows before it then fill the page. Reading
-    // a page of intents as well would start again after each missing leaf, and never catch up with the resolution.
+    // The first intent can be far ahead of the scan, as while a load is resolved. The rows before it then fill the page, and
+    // reading a page of intents as well would be in vain.
     var intentsMax = 1
     while true {
       let written = authors.isEmpty ? (writes: [], covered: here) : try writes(of: authors, in: here, limit: intentsMax)
@@ -363,8 +363,15 @@ struct TransactionReader {
       note(StoredValue.version(value), row)
       return value.count
     }
+    var previousRow = [UInt8]()
     covered = try transactions.visitEntries(of: HistoryKey.deletedKind, suffixBytes: 8, in: covered) {
       (row, cursor) throws(PageMissing) in
+      // A row can have any number of tombstones. The newest one decides, and it is at one end of them.
+      if row == previousRow {
+        let prefix = [HistoryKey.deletedKind] + row.dropFirst()
+        _ = try whole.isDescending ? cursor.seek(atOrAfter: prefix) : cursor.seek(before: prefixEnd(prefix))
+      }
+      previousRow = row
       let key = try cursor.key()
       note(Timestamp(key.bigEndian(key.count - 8)), row)
       return 0
