@@ -124,6 +124,8 @@
     case savepointIgnored = "savepoint-ignored"
     /// A row written by a transaction that spans shards is not linked to its previous version.
     case lateVersionUnlinked = "late-version-unlinked"
+    /// A read follows a version chain of any length at once, and starts again at the latest version after a miss.
+    case versionSearchRestarts = "version-search-restarts"
     /// A timestamp that was prefetched as a transaction's ID is used as a snapshot.
     case prefetchedSnapshot = "prefetched-snapshot"
     /// A command gets a timestamp that was fetched before the command existed.

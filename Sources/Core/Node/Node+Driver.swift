@@ -363,7 +363,7 @@ extension Node {
     }
     applier.pageArrived(page)
     reencryptor.pageArrived(page)
-    for handle in waiting where router.requests[handle]?.stage == .waitingForPage(page) { readPath.runRead(handle) }
+    for handle in waiting where router.requests[handle]?.stage == .waitingForPage(page) { readPath.retry(handle) }
   }
 
   /// Handles a completed scrub read.

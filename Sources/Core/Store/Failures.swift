@@ -1,6 +1,8 @@
 // The store's errors: a page is not in memory, a page is damaged, a file cannot be opened, or a limit is reached.
 
 /// A page is not in memory. Load it (`pageRead(for:)`, `pageLoaded`) and retry the operation.
+///
+/// A read of old row versions can also throw `yield`, which names no page.
 package struct PageMissing: Error, Hashable, Sendable {
   /// The parent's pointer to the page.
   package let pointer: PagePointer
@@ -9,6 +11,10 @@ package struct PageMissing: Error, Hashable, Sendable {
   package let level: UInt8
 
   package var page: PageID { pointer.page }
+
+  /// A read has done as much as it may at once, and has saved its position. Retry it after other work has had its turn.
+  package static var yield: PageMissing { PageMissing(pointer: .none, kind: .tree, level: 0) }
+  package var isYield: Bool { pointer.isNone }
 
   package init(pointer: PagePointer, kind: PageKind, level: UInt8) {
     self.pointer = pointer

@@ -41,6 +41,8 @@ package struct StoreLimits: Sendable {
   /// For tests: the number of first accesses to a clean page, per 1000, that evict the page and miss.
   package var missChance: UInt64 = 0
   package var missSeed: UInt64 = 0
+  /// For tests: whether `Store.leavesRead` can be used.
+  package var tracesLeaves = false
 
   package init(framesMax: Int, pagesMax: UInt32) {
     self.framesMax = framesMax

@@ -103,6 +103,10 @@ package final class Store {
   var missRandom: SeededRandom
   /// The value of `accessCount` when each page was loaded. Used only for injected misses.
   var loadedAt: [PageID: UInt32] = [:]
+  /// Whether a test injects misses or traces leaves.
+  let isInstrumented: Bool
+  @exclusivity(unchecked) var isTracingLeaves = false
+  var tracedLeaves: Set<PageID> = []
 
   // Trees: Store+Directory.swift
   let directory: UnsafeMutablePointer<Tree>
@@ -163,6 +167,7 @@ package final class Store {
     state = .allocate(capacity: 1)
     state.initialize(to: StoreState(epoch: newest.epoch.next, tableCount: tableCount))
     missRandom = SeededRandom(seed: limits.missSeed)
+    isInstrumented = limits.missChance > 0 || limits.tracesLeaves
     directory = .allocate(capacity: 1)
     directory.initialize(to: newest.directory)
     path = .allocate(capacity: Int(Tree.heightMax))

@@ -44,6 +44,7 @@ struct PageFile: PageSource {
 
   /// Loads the page that `store` is missing.
   func load(_ missing: PageMissing, into store: Store) throws(PageDamage) {
+    guard !missing.isYield else { return }
     let request = store.pageRead(for: missing)
     guard Int(request.page.rawValue) < pages.count else { throw PageDamage(page: request.page, reason: .notAPage) }
     try pages[Int(request.page.rawValue)].withBytes { raw throws(PageDamage) in try store.pageLoaded(request, raw) }

@@ -39,7 +39,9 @@ final class TestStore {
     }
   }
 
+  /// Loads the page, if the error names one.
   func load(_ missing: PageMissing) {
+    guard !missing.isYield else { return }
     loads += 1
     let request = store.pageRead(for: missing)
     file.withUnsafeBytes { file in

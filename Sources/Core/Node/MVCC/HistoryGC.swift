@@ -94,7 +94,7 @@ final class HistoryGC {
   /// Proposes an advance command when one is due. Versions age through the log: each command carries the elapsed time
   /// and collects a bounded number of old versions. Nothing is proposed while there are no old versions.
   func proposeAdvance(_ replica: Replica) {
-    guard lane.now >= replica.history.advanceAt, replica.isLeader else { return }
+    guard lane.now >= replica.history.advanceAt || shouldStartCuts(replica), replica.isLeader else { return }
     let interval = replica === system ? lane.settings.systemAdvanceInterval : lane.settings.advanceInterval
     replica.history.advanceAt = lane.now + interval
     guard !replica.raft.isTransferring, !replica.history.advanceInFlight,
@@ -120,6 +120,13 @@ final class HistoryGC {
     proposeAdvanceNow(replica)
   }
 
+  /// Returns whether the shard may have a long version chain, and does not cut its chains yet although it could. A user shard does
+  /// not know the cluster version, so a command switches all its replicas at the same log position.
+  @inline(__always) private func shouldStartCuts(_ replica: Replica) -> Bool {
+    !replica.machine.totals.history.cutsChains && replica.machine.totals.history.records >= HistoryTotals.chainLength
+      && lane.catalog.clusterVersion >= .fourth
+  }
+
   private func proposeAdvanceNow(_ replica: Replica) {
     replica.history.advanceInFlight = true
     // The time that has accumulated may precede a new pin or hold, and must not count against it.
@@ -133,7 +140,7 @@ final class HistoryGC {
     }
     lane.commands.advance(
       elapsed: replica.takeElapsed(lane.now), retention: lane.settings.historyRetention.wholeMilliseconds,
-      pinned: oldestSnapshot(for: replica))
+      pinned: oldestSnapshot(for: replica), startsCuts: shouldStartCuts(replica))
     proposer.proposeInternal(replica)
     if lane.now >= replica.history.recordsAt { proposeRecordExpiry(replica) }
   }

@@ -21,6 +21,7 @@ struct PartialRead {
 /// Invariants:
 /// - The read buffer has no snapshot timestamp between reads.
 /// - Timestamps that are waiting to be closed are listed in log order.
+/// - A read that is retried after a miss continues where it was (`ReadProgressAudit`).
 final class ReadPath {
   private let lane: Lane
   private let store: Store
@@ -32,6 +33,7 @@ final class ReadPath {
   private let router: RequestRouter
   private let raftDriver: RaftDriver
   private let timestamps: TimestampClient
+  private let audit: ReadProgressAudit?
 
   private var reads = ReadWriter()
   /// Set by a read that has met an intent, until its caller has taken it.
@@ -51,6 +53,7 @@ final class ReadPath {
     self.router = router
     self.raftDriver = raftDriver
     self.timestamps = timestamps
+    audit = ReadProgressAudit(store: lane.store, router: router)
   }
 
   var changeReader: ChangeReader { ChangeReader(lane: lane, replicaSet: replicaSet) }
@@ -211,11 +214,36 @@ final class ReadPath {
     }
   }
 
+  /// Runs a read again after its page has arrived, or after it has yielded.
+  func retry(_ handle: RequestHandle) {
+    guard let audit else { return runRead(handle) }
+    audit.observe(handle) { runRead(handle) }
+  }
+
+  /// Continues a search for an old version from the task queue. Only this renews the budget of a shard's searches, so the turn's
+  /// budget accounts for all their steps.
+  private func continueSearch(of handle: RequestHandle, in shard: ShardID) {
+    let stage = RequestStage.waitingForTurn(isReadable: true)
+    router.setStage(stage, of: handle)
+    lane.tasks.soon { [self] in
+      guard router.requests[handle]?.stage == stage else { return }
+      replicaSet.replica(shard)?.machine.versionSearches?.renewBudget()
+      retry(handle)
+      lane.budget.spend(rows: VersionSearches.budgetSteps / Self.searchStepsPerRow)
+    }
+  }
+
+  /// The steps along a version chain that cost as much as reading one row for a transaction.
+  private static let searchStepsPerRow = 8
+
+  /// Retries a read when it can continue after `missing`, which may be a yield.
   func waitForPage(_ missing: PageMissing, _ handle: RequestHandle) {
-    let user = PageUser.shard(router.requests[handle]?.shard ?? system.shard)
-    pageLoader.load(missing, for: user)
+    let shard = router.requests[handle]?.shard ?? system.shard
+    let user = PageUser.shard(shard)
+    if !missing.isYield { pageLoader.load(missing, for: user) }
     let ahead = store.takeReadAhead()
     for page in ahead { pageLoader.load(page, for: user) }
+    guard !missing.isYield else { return continueSearch(of: handle, in: shard) }
     // Pages arrive roughly in order. Waiting for the last one makes the read run once per group of pages, not per page.
     let awaited = (ahead.last ?? missing).page
     router.setStage(.waitingForPage(awaited), of: handle)
@@ -547,6 +575,7 @@ final class ReadPath {
 
   func checkInvariants() {
     precondition(reads.snapshot == nil && blocker == nil, "nothing is left from an earlier read")
+    audit?.checkInvariants()
   }
 
   func checkInvariants(of replica: Replica) {

@@ -16,10 +16,12 @@ extension Store {
 
   /// Accesses a page and marks it as recently used. Throws if the page is not in memory or a miss is injected.
   @inline(__always) func access(_ pointer: PagePointer, _ kind: PageKind, level: UInt8) throws(PageMissing) -> Page {
-    if let page = resident(pointer, kind, level: level), limits.missChance == 0 || !injectsMiss(pointer.page) {
+    if let page = resident(pointer, kind, level: level), !isInstrumented || instrument(pointer.page, kind, level: level)
+    {
       table[Int(pointer.page.rawValue)].use.noteAccess()
       return page
     }
+    isTracingLeaves = false
     throw PageMissing(pointer: pointer, kind: kind, level: level)
   }
 
@@ -31,9 +33,31 @@ extension Store {
     return page
   }
 
+  /// Returns the error with which a read stops although no page is missing.
+  package func yield() -> PageMissing {
+    isTracingLeaves = false
+    return .yield
+  }
+
+  /// For tests: returns the leaves that `body` has read before its first miss or yield. Requires `StoreLimits.tracesLeaves`.
+  package func leavesRead(by body: () -> Void) -> Set<PageID> {
+    precondition(limits.tracesLeaves, "only an instrumented store sees every access")
+    isTracingLeaves = true
+    body()
+    isTracingLeaves = false
+    return exchange(&tracedLeaves, with: [])
+  }
+
+  /// For tests: observes the access to a page in memory. Returns false if the access is to miss.
+  @inline(never) private func instrument(_ page: PageID, _ kind: PageKind, level: UInt8) -> Bool {
+    if limits.missChance > 0, injectsMiss(page) { return false }
+    if isTracingLeaves, kind == .tree, level == 0 { tracedLeaves.insert(page) }
+    return true
+  }
+
   /// For tests: evicts the page at random, if it is evictable. Recently loaded pages are spared so that retries make
   /// progress.
-  @inline(never) private func injectsMiss(_ page: PageID) -> Bool {
+  private func injectsMiss(_ page: PageID) -> Bool {
     accessCount &+= 1
     guard accessCount &- loadedAt[page, default: 0] > 500 else { return false }
     return missRandom.chance(limits.missChance, outOf: 1000) && evict(page)
@@ -41,7 +65,8 @@ extension Store {
 
   /// Returns the read request for a missing page. Requesting a page twice is harmless.
   package func pageRead(for missing: PageMissing) -> PageRead {
-    PageRead(PageMissing(pointer: sealed(missing.pointer), kind: missing.kind, level: missing.level))
+    precondition(!missing.isYield, "a read that has yielded is retried without loading a page")
+    return PageRead(PageMissing(pointer: sealed(missing.pointer), kind: missing.kind, level: missing.level))
   }
 
   /// Installs a page that was read from disk. The bytes are copied, so the caller may reuse the buffer.

@@ -117,11 +117,10 @@ struct RowOperations {
     _ view: OperationView, _ table: Table, _ found: FoundRow?, _ version: Timestamp
   ) throws(PrepareFailure) -> RowOutcome {
     guard RowView(view.body, table).isValid() else { return .malformed }
-    let (previous, retained) = versions.displace(found, version)
-    let start = area.buffers.staging.beginValue(version, previous: previous)
+    let new = versions.beginPut(replacing: found, version)
     area.buffers.staging.appendValue(view.body)
     area.buffers.staging.rowBytes += view.body.count
-    try area.put(view.stateKey, valueStart: start, old: found?.hash, retaining: retained)
+    try versions.finishPut(new, at: view.stateKey, version)
     try changeIndex.capture(view.stateKey, at: version)
     return found == nil ? .created(version) : .replaced(version)
   }
@@ -130,8 +129,7 @@ struct RowOperations {
     _ view: OperationView, _ table: Table, _ found: FoundRow?, _ version: Timestamp
   ) throws(PrepareFailure) -> RowOutcome {
     guard let found else { return .rowNotFound }
-    let (previous, retained) = versions.displace(found, version)
-    let start = area.buffers.staging.beginValue(version, previous: previous)
+    let new = versions.beginPut(replacing: found, version)
     let count: Int?
     switch found.stored {
     case .tree(let stored): count = appendPatched(view.body, table, StoredValue.row(stored))
@@ -142,7 +140,7 @@ struct RowOperations {
     guard let count else { return .malformed }
     guard count <= TableLimits.rowBytesMax else { return .rowTooLarge(UInt64(count)) }
     area.buffers.staging.rowBytes += count
-    try area.put(view.stateKey, valueStart: start, old: found.hash, retaining: retained)
+    try versions.finishPut(new, at: view.stateKey, version)
     try changeIndex.capture(view.stateKey, at: version)
     return .patched(version)
   }

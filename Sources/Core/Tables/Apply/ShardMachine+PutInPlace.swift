@@ -32,7 +32,7 @@ extension ShardMachine {
     else { return nil }
     let isRetained = old != nil && state.totals.history.isRetained
     // Opening an existing row has not changed it, so the slow path can still take over.
-    if isRetained, !retainInPlace(UnsafeRawBufferPointer(target), until: version, store) { return nil }
+    if isRetained, !retainInPlace(UnsafeRawBufferPointer(target), hash: old ?? 0, until: version, store) { return nil }
     StoredValue.write(version, previous: isRetained ? 0 : StoredValue.noPrevious, view.body, to: target)
     count(old: old, new: entryHash(key: view.stateKey, value: UnsafeRawBufferPointer(target)))
     changeTimes?.note(view.table, changedAt: version)
@@ -40,9 +40,16 @@ extension ShardMachine {
   }
 
   /// Copies a value into the history, as the only one that the command `version` supersedes. Returns false, and changes
-  /// nothing, unless the history's leaf is dirty and has space. An insertion moves no record, so `value` stays valid.
-  private func retainInPlace(_ value: UnsafeRawBufferPointer, until version: Timestamp, _ store: Store) -> Bool {
-    withUnsafeTemporaryAllocation(byteCount: 11, alignment: 1) { bytes in
+  /// nothing, if the write cuts the row's chain, or unless the history's leaf is dirty and has space. An insertion moves no
+  /// record, so `value` stays valid.
+  private func retainInPlace(_ value: UnsafeRawBufferPointer, hash: UInt64, until version: Timestamp, _ store: Store)
+    -> Bool
+  {
+    guard
+      !state.totals.history.cutsChain(
+        after: StoredValue.version(value), previous: StoredValue.previous(value), hash: hash)
+    else { return false }
+    return withUnsafeTemporaryAllocation(byteCount: 11, alignment: 1) { bytes in
       bytes[0] = HistoryKey.retainedKind
       bytes.storeBytes(of: version.rawValue.bigEndian, toByteOffset: 1, as: UInt64.self)
       bytes.storeBytes(of: 0, toByteOffset: 9, as: UInt16.self)

@@ -48,6 +48,8 @@ import FSStore
     return buffers.staging.sorted.isEmpty
       ? work : buffers.staging.sorted.reduce(work) { $0 + $1.count + $1.byteCount >> 10 }
   }
+  /// The searches for old versions, or nil if no read has needed one lately.
+  package var versionSearches: VersionSearches? { state.searches }
   /// Non-nil while parts of the tree may be ahead of the commands being applied.
   package var replay: Replay? {
     get { state.replay }
@@ -107,6 +109,7 @@ import FSStore
   package func restore(from loader: CatalogLoader) {
     precondition(loader.isFinished, "only a complete catalog is used")
     changeTimes = nil
+    state.searches = nil
     state.catalog = loader.catalog
     state.fences = loader.fences
     cached = nil
@@ -279,7 +282,9 @@ import FSStore
     case .close: return try TableCommands(area: area).close(reader)
     case .hold: return PinCommands(area: area).hold(&reader, version)
     case .revoke: return try MembershipCommands(area: area).revoke(&reader, version)
-    case .advance: return try HistoryCollector(area: area).advance(&reader, version)
+    case .advance:
+      if let searches = state.searches, searches.newestSnapshot < state.totals.history.horizon { state.searches = nil }
+      return try HistoryCollector(area: area).advance(&reader, version)
     case .setNode: return try MembershipCommands(area: area).setNode(&reader, version)
     case .join: return try MembershipCommands(area: area).join(&reader, version)
     case .pin: return try PinCommands(area: area).pin(&reader, version)
@@ -372,6 +377,15 @@ import FSStore
   @exclusivity(unchecked) fileprivate(set) var tally: SplitTally?
   /// The last result of `TransactionLookup.mayHaveObstacles`. It is only a cache, and not a part of the replicated state.
   @exclusivity(unchecked) var obstacles: (stateHash: UInt64, mayExist: Bool)?
+  /// Nil until a read needs a search. It is only a cache too.
+  @exclusivity(unchecked) fileprivate var searches: VersionSearches?
+
+  func versionSearches() -> VersionSearches {
+    if let searches { return searches }
+    let first = VersionSearches()
+    searches = first
+    return first
+  }
 
   var isReplaying: Bool { replay != nil }
   @inline(__always) var isTallying: Bool { if case .some = tally { true } else { false } }

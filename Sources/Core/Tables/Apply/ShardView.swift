@@ -29,7 +29,7 @@ struct ShardView {
   @inline(__always) func cursor() throws(PageMissing) -> TreeCursor { try TreeCursor(shard, store) }
 
   @inline(__always) func snapshot(at version: Timestamp) -> Snapshot {
-    Snapshot(shard: shard, store: store, version: version)
+    Snapshot(applied: self, version: version)
   }
 }
 

@@ -13,10 +13,9 @@ struct SystemRows {
     let stateKey = StateKey.rowPrefix(table.id) + table.key(key)
     try stateKey.withBytes { (stateKey) throws(PrepareFailure) in
       let found = try area.find(stateKey)
-      let (previous, retained) = versions.displace(found, version)
-      let start = area.buffers.staging.beginValue(version, previous: previous)
+      let new = versions.beginPut(replacing: found, version)
       table.row(row).withBytes { area.buffers.staging.appendValue($0) }
-      try area.put(stateKey, valueStart: start, old: found?.hash, retaining: retained)
+      try versions.finishPut(new, at: stateKey, version)
     }
   }
 

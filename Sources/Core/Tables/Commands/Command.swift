@@ -18,7 +18,8 @@ import FSSchema
 //     drop:      4        table id
 //     remove:    4        table id
 //     advance:   4, 4, 8  elapsed milliseconds, history retention in milliseconds (0: none), oldest timestamp
-//                         pinned in the system shard (0: none)
+//                         pinned in the system shard (0: none); from cluster version 4 on, an optional byte 1,
+//                         after which writes cut long version chains
 //     revoke:    1, 8, …  kind, expiry in microseconds since 1970 (minimum int64: never), sized serial
 //     set node:  4, 8, 1, …  node, incarnation, state (1 member, 2 removed), sized address
 //     pin:       4, …     lifetime of the pin in milliseconds, sized owner

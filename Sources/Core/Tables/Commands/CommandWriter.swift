@@ -514,12 +514,15 @@ package struct CommandWriter {
 
   /// Advances the shard's clock by `elapsed` and garbage-collects versions older than `retention`, both in
   /// milliseconds. Each command does a bounded amount of work, so propose it again while the reply reports more.
-  /// `pinned` is the oldest snapshot pinned in the system shard.
-  package mutating func advance(elapsed: UInt32, retention: UInt32, pinned: Timestamp? = nil) {
+  /// `pinned` is the oldest snapshot pinned in the system shard. `startsCuts` turns on `HistoryTotals.cutsChains`, and requires
+  /// cluster version 4.
+  package mutating func advance(elapsed: UInt32, retention: UInt32, pinned: Timestamp? = nil, startsCuts: Bool = false)
+  {
     begin(.advance)
     bytes.appendLittleEndian(elapsed)
     bytes.appendLittleEndian(retention)
     bytes.appendLittleEndian(pinned?.rawValue ?? 0)
+    if startsCuts { bytes.append(1) }
   }
 
   /// Retains replaced versions from now on, because a snapshot is about to be pinned. Zero cancels all holds.

@@ -17,8 +17,12 @@ struct HistoryCollector {
 
   func advance(_ reader: inout ByteReader, _ version: Timestamp) throws(PrepareFailure) -> CommandResult {
     guard let elapsed = try? reader.read(UInt32.self), let retention = try? reader.read(UInt32.self),
-      let pinnedElsewhere = try? reader.read(UInt64.self), reader.isAtEnd
+      let pinnedElsewhere = try? reader.read(UInt64.self)
     else { return .malformed }
+    if !reader.isAtEnd {
+      guard (try? reader.read(UInt8.self)) == 1, reader.isAtEnd else { return .malformed }
+      area.history.cutsChains = true
+    }
     area.history.clock += UInt64(min(elapsed, TableLimits.advanceMax))
     let remotePin = pinnedElsewhere == 0 ? nil : Timestamp(pinnedElsewhere)
     let pinned = try pins.expirePins(retaining: retention > 0, remotePin, version)

@@ -24,6 +24,10 @@ import FSStore
 // Such a *late* write ends the chain as a deletion does, and starts a new one. Its tombstone by key has the commit
 // timestamp, and the command's version follows the ordinal in its value. Its tombstone by time has the command's version,
 // and the key of the other tombstone as its value.
+//
+// From cluster version 4 on, about one in 64 writes of a frequently written row *cuts* its chain: the write is stored like a deletion
+// and an insertion by the same command. The tombstones by key are then an index by (key, time), and the version of any snapshot is
+// one seek and a short chain away.
 
 enum HistoryKey {
   static let retainedKind: UInt8 = 0x28
@@ -131,7 +135,7 @@ struct HistoryChunk: Equatable {
 
 /// The MVCC part of a shard's totals.
 ///
-///     flags 1 (bit 0: retained) | horizon 8 | clock 8 | held until 8 | records 8 | bytes 8
+///     flags 1 (bit 0: retained, bit 1: cuts chains) | horizon 8 | clock 8 | held until 8 | records 8 | bytes 8
 ///         | open chunk: records 8, bytes 8, hash 8
 package struct HistoryTotals: Equatable, Sendable {
   /// The totals of the versions retained since the last chunk was closed.
@@ -143,6 +147,8 @@ package struct HistoryTotals: Equatable, Sendable {
 
   /// Whether replaced and deleted versions are retained.
   package var isRetained = false
+  /// Whether writes cut long version chains. An `advance` command of cluster version 4 turns it on, and it stays on.
+  package var cutsChains = false
   /// The garbage collection horizon: reads at earlier timestamps are rejected. Meaningful only while versions are
   /// retained.
   package var horizon = Timestamp.zero
@@ -161,7 +167,20 @@ package struct HistoryTotals: Equatable, Sendable {
 
   package var isHeld: Bool { heldUntil > clock }
 
+  /// The mean length of a chain between two cuts. It is a power of two, and part of the effect of every write.
+  package static var chainLength: UInt64 { 64 }
+
   package init() {}
+
+  /// Returns whether the write that replaces a retained version cuts the chain. The arguments are that version's header and its
+  /// `entryHash`, which is as good as a random number and equal on all replicas. A chain that has only one link, or whose other
+  /// links no snapshot can reach, is never cut.
+  @inline(__always) func cutsChain(after version: Timestamp, previous: UInt16, hash: UInt64) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.versionSearchRestarts.isPlanted { return false }
+    #endif
+    return hash & (Self.chainLength - 1) == 0 && cutsChains && previous != StoredValue.noPrevious && version > horizon
+  }
 
   mutating func count(_ hash: UInt64, bytes count: Int) {
     records += 1
@@ -172,7 +191,7 @@ package struct HistoryTotals: Equatable, Sendable {
   }
 
   func encode(into writer: inout ByteWriter) {
-    writer.write(UInt8(isRetained ? 1 : 0))
+    writer.write(UInt8((isRetained ? 1 : 0) | (cutsChains ? 2 : 0)))
     writer.write(horizon.rawValue)
     for number in [clock, heldUntil, records, bytes, open.records, open.bytes, open.hash] {
       writer.write(number)
@@ -181,8 +200,9 @@ package struct HistoryTotals: Equatable, Sendable {
 
   init(from reader: inout ByteReader) throws(DecodeError) {
     let flags: UInt8 = try reader.read()
-    guard flags <= 1 else { throw .invalid("unknown history flags") }
-    isRetained = flags == 1
+    guard flags <= 3 else { throw .invalid("unknown history flags") }
+    isRetained = flags & 1 != 0
+    cutsChains = flags & 2 != 0
     horizon = Timestamp(try reader.read())
     clock = try reader.read()
     heldUntil = try reader.read()

@@ -5,10 +5,17 @@ import FSStore
 /// A shard's rows as of `version`.
 ///
 /// The garbage collection horizon is at or below `version`, so every chain link above `version` is still retained.
+///
+/// Any method that returns a value can throw `PageMissing.yield`. See `VersionSearches`.
 struct Snapshot {
-  let shard: ShardID
-  let store: Store
+  let applied: ShardView
   let version: Timestamp
+
+  /// The links that a read follows before it starts a search. Most snapshots are recent, and need no more.
+  private static var directStepsMax: Int { 4 }
+
+  @inline(__always) var shard: ShardID { applied.shard }
+  @inline(__always) var store: Store { applied.store }
 
   /// Returns a row's stored value, which is valid until the next call to the store.
   func value(_ stateKey: UnsafeRawBufferPointer) throws(PageMissing) -> UnsafeRawBufferPointer? {
@@ -19,33 +26,43 @@ struct Snapshot {
   func value(
     _ stateKey: UnsafeRawBufferPointer, newest: UnsafeRawBufferPointer?
   ) throws(PageMissing) -> UnsafeRawBufferPointer? {
-    if let newest {
-      if StoredValue.version(newest) <= version { return newest }
-      if let older = try older(StoredValue.version(newest), StoredValue.previous(newest)) { return older }
-    }
-    guard let tombstone = try nextTombstone(stateKey) else { return nil }
-    return try older(tombstone.retainedBy, tombstone.ordinal)
+    if let newest, StoredValue.version(newest) <= version { return newest }
+    return try older(stateKey, from: newest.map { VersionLink(from: $0) })
   }
 
-  /// Follows a version chain back to the value that is visible in this snapshot.
-  private func older(_ from: Timestamp, _ ordinal: UInt16) throws(PageMissing) -> UnsafeRawBufferPointer? {
-    var above = from
-    var previous = ordinal
-    while previous != StoredValue.noPrevious {
-      let key = HistoryKey.retained(above, previous)
-      let retained = try key.withBytes { (key) throws(PageMissing) in try store.get(shard, key) }
+  /// Follows a row's version chains back to the value that is visible in this snapshot. `first` is the link of the latest version.
+  private func older(_ stateKey: UnsafeRawBufferPointer, from first: VersionLink?)
+    throws(PageMissing) -> UnsafeRawBufferPointer?
+  {
+    var stepsMax: Int {
+      #if PLANTED_BUGS
+        if PlantedBug.versionSearchRestarts.isPlanted { return .max }
+      #endif
+      return Self.directStepsMax
+    }
+    var link = first ?? VersionLink(supersededAt: version, ordinal: StoredValue.noPrevious)
+    var isInLatestChain = true
+    var steps = 0
+    while true {
+      if link.isEnd {
+        guard isInLatestChain, let tombstone = try nextTombstone(stateKey) else { return nil }
+        link = tombstone.link
+        isInLatestChain = false
+      }
+      guard steps < stepsMax else { return try applied.state.versionSearches().value(stateKey, in: self, from: link) }
+      let retained = try link.withKey { (key) throws(PageMissing) in try store.get(shard, key) }
       guard let retained else { preconditionFailure("a version chain must be complete above the horizon") }
       if StoredValue.version(retained) <= version { return retained }
-      above = StoredValue.version(retained)
-      previous = StoredValue.previous(retained)
+      link = VersionLink(from: retained)
+      // A search reads only the headers of large values.
+      steps += retained.count > StoreLimits.inlineValueCountMax ? Self.directStepsMax : 1
     }
-    return nil
   }
 
-  /// Returns the row's first deletion or late write after this snapshot, and where the value that it ended is retained.
-  func nextTombstone(
-    _ stateKey: UnsafeRawBufferPointer
-  ) throws(PageMissing) -> (version: Timestamp, retainedBy: Timestamp, ordinal: UInt16)? {
+  /// Returns the first end of one of the row's chains after this snapshot, and the link to the last version of that chain. A
+  /// deletion, a late write and a cut each end a chain.
+  func nextTombstone(_ stateKey: UnsafeRawBufferPointer) throws(PageMissing) -> (version: Timestamp, link: VersionLink)?
+  {
     guard version.rawValue < .max else { return nil }
     var from: [UInt8] = []
     HistoryKey.appendDeleted(stateKey, Timestamp(version.rawValue + 1), to: &from)
@@ -56,7 +73,8 @@ struct Snapshot {
     else { return nil }
     let ended = Timestamp(key.bigEndian(key.count - 8))
     let value = try cursor.value()
-    return (ended, value.count > 2 ? Timestamp(value.littleEndian(2)) : ended, value.littleEndian(0))
+    let supersededAt = value.count > 2 ? Timestamp(value.littleEndian(2)) : ended
+    return (ended, VersionLink(supersededAt: supersededAt, ordinal: value.littleEndian(0)))
   }
 
   /// Calls `visit` with the state key and the stored value of the first rows of the snapshot. Returns the part of the range

@@ -10,9 +10,36 @@ struct VersionWriter {
 
   private var changeIndex: ChangeCapture { ChangeCapture(area: area) }
 
+  /// A new version of a row whose header has been staged.
+  struct Replacement {
+    fileprivate let valueStart: Int
+    fileprivate let oldHash: UInt64?
+    fileprivate let retained: RetainedVersion?
+    fileprivate let cutsChain: Bool
+  }
+
+  /// Stages the header of a row's new value. The caller appends the row to the staging buffers, and then calls `finishPut`.
+  @inline(__always) func beginPut(replacing found: FoundRow?, _ version: Timestamp) -> Replacement {
+    let (previous, retained) = displace(found, version)
+    var cutsChain = false
+    if let found, retained != nil {
+      cutsChain = area.totals.history.cutsChain(after: found.version, previous: found.previous, hash: found.hash)
+    }
+    let start = area.buffers.staging.beginValue(version, previous: cutsChain ? StoredValue.noPrevious : previous)
+    return Replacement(valueStart: start, oldHash: found?.hash, retained: retained, cutsChain: cutsChain)
+  }
+
+  /// Stages the put of the value that `beginPut` has begun.
+  @inline(__always) func finishPut(_ new: Replacement, at stateKey: UnsafeRawBufferPointer, _ version: Timestamp)
+    throws(PrepareFailure)
+  {
+    try area.put(stateKey, valueStart: new.valueStart, old: new.oldHash, retaining: new.retained)
+    if new.cutsChain, let retained = new.retained { try stageTombstones(stateKey, version, retained.ordinal) }
+  }
+
   /// Decides whether to retain the version that a write replaces. A value written by the same command is not retained;
   /// the new value inherits its link to the previous version.
-  func displace(_ found: FoundRow?, _ version: Timestamp) -> (previous: UInt16, retained: RetainedVersion?) {
+  private func displace(_ found: FoundRow?, _ version: Timestamp) -> (previous: UInt16, retained: RetainedVersion?) {
     guard let found else { return (StoredValue.noPrevious, nil) }
     guard case .tree(let stored) = found.stored else { return (found.previous, nil) }
     guard area.history.isRetained else { return (StoredValue.noPrevious, nil) }
@@ -26,11 +53,17 @@ struct VersionWriter {
     let (previous, retained) = displace(found, version)
     try area.delete(stateKey, old: found.hash, retaining: retained)
     try changeIndex.capture(stateKey, at: version)
-    guard previous != StoredValue.noPrevious else { return }
+    if previous != StoredValue.noPrevious { try stageTombstones(stateKey, version, previous) }
+  }
+
+  /// Stages the tombstones of a chain that the command `version` ends.
+  private func stageTombstones(_ stateKey: UnsafeRawBufferPointer, _ version: Timestamp, _ ordinal: UInt16)
+    throws(PrepareFailure)
+  {
     try HistoryKey.withDeleted(stateKey, version) { (byKey) throws(PrepareFailure) in
-      try area.stageMetadata(byKey) { $0.appendLittleEndian(previous) }
+      try area.stageMetadata(byKey) { $0.appendLittleEndian(ordinal) }
     }
-    try stageTombstoneByTime(version, previous, value: stateKey)
+    try stageTombstoneByTime(version, ordinal, value: stateKey)
   }
 
   /// Writes or deletes a row with a version that is older than the command. The history is ordered by command, so the

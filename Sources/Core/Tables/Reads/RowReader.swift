@@ -94,10 +94,10 @@ struct RowReader {
     if let rejection = rejection(of: view.snapshot, latestVersion) { return rejection }
     guard let table = applied.catalog.table(view.table) else { return .tableNotFound }
     guard table.schema == view.schema else { return .schemaChanged }
-    guard let read = TableRead(view, table, applied.shard, applied.store) else { return .malformed }
+    guard let read = TableRead(view, table, applied) else { return .malformed }
     if applied.totals.transactions.participants > 0 {
       if try locks.isSealed(view.table) { return .tableNotFound }
-      if let other = try blocker(of: view) { return .blocked(by: other.id.begin) }
+      if view.kind != .lookup, let other = try blocker(of: view) { return .blocked(by: other.id.begin) }
     }
     switch view.kind {
     case .get: return try read.get(bytesMax: limits.rowBytesMax, &out)
@@ -210,11 +210,11 @@ private struct TableRead {
 
   private var table: Table { printer.table }
 
-  init?(_ view: ReadView, _ table: Table, _ shard: ShardID, _ store: Store) {
+  init?(_ view: ReadView, _ table: Table, _ applied: ShardView) {
     reader = view.rest
-    snapshot = view.snapshot.map { Snapshot(shard: shard, store: store, version: $0) }
-    self.shard = shard
-    self.store = store
+    snapshot = view.snapshot.map { applied.snapshot(at: $0) }
+    shard = applied.shard
+    store = applied.store
     let columns = view.columns?.compactMap { table.column(id: $0) }
     guard columns?.count == view.columns?.count else { return nil }
     printer = ResponsePrinter(table: table, columns: columns, format: view.isTyped ? .typed : .json)

@@ -125,10 +125,9 @@ struct OnePhaseCommit {
       if let note = write.row { try changeIndex.capture(note: note, on: key, at: version) }
       return nil
     }
-    let (previous, retained) = versions.displace(found, version)
-    let start = area.buffers.staging.beginValue(version, previous: previous)
+    let new = versions.beginPut(replacing: found, version)
     area.buffers.staging.appendValue(row)
-    try area.put(key, valueStart: start, old: found?.hash, retaining: retained)
+    try versions.finishPut(new, at: key, version)
     try changeIndex.capture(key, at: version)
     return nil
   }
