@@ -81,6 +81,8 @@ struct Traits {
   var startsOnPartOfTheLog: Bool
   /// The page miss rate, in thousandths of all page accesses.
   var missChance: UInt64
+  /// The size of each page cache, unless it is resized.
+  var framesMax = 2048
   /// Whether page caches shrink and grow at random. This evicts pages, so it needs a `missChance`.
   var resizesCaches: Bool
   var checkpointLogBytes: UInt64

@@ -285,11 +285,12 @@ extension Simulation {
   private func storeLimits() -> StoreLimits {
     if let bystander = options.bystander { return bystander.storeLimits }
     var limits = StoreLimits(
-      framesMax: traits.resizesCaches ? CacheResizer.framesAtStart : 2048, pagesMax: traits.pagesMax)
+      framesMax: traits.resizesCaches ? CacheResizer.framesAtStart : traits.framesMax, pagesMax: traits.pagesMax)
     limits.growPages = 16
     if options.seed % 3 == 1 { limits.releasedPagesMax = 2 }
     limits.missChance = traits.missChance
     limits.missSeed = random.next()
+    limits.tracesLeaves = true
     return limits
   }
 

@@ -1,4 +1,5 @@
 import FSPrimitives
+import FSStore
 
 /// What a run with SQL concentrates on.
 ///
@@ -52,6 +53,8 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case handles
   /// Searches of approximate indexes beside writers. No seed chooses it.
   case neighbours
+  /// Old snapshots of hot rows whose history is larger than the cache. No seed chooses it.
+  case history
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
@@ -59,7 +62,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   init(seed: UInt64) {
     let position = Int(seed % 97)
     let others: [Self] = [
-      .mixed, .paths, .reclaims, .cached, .lists, .expiry, .handles, .neighbours, .clientLeases, .planned,
+      .mixed, .paths, .reclaims, .cached, .lists, .expiry, .handles, .neighbours, .history, .clientLeases, .planned,
     ]
     let choices = Self.allCases.filter { !others.contains($0) }
     let fourth: Self =
@@ -91,6 +94,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .lists: ListWorkload.tables
     case .handles: [SystemColumnWorkload.table]
     case .neighbours: [NeighbourWorkload.table] + NeighbourWorkload.indexes
+    case .history: [HistoryWorkload.table]
     case .expiry: ExpiryWorkload.tables
     case .fences: FencedTable.names
     case .clientLeases: LeaseWorkload.tables
@@ -133,6 +137,16 @@ extension Traits {
       hasPlacement = options.placement ?? true
     }
     if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }
+    if focus == .history {
+      framesMax = StoreLimits.framesMin
+      pagesMax = 16_384
+      checkpointLogBytes = 1 << 20
+      resizesCaches = false
+      // Injected misses stop a read before it has come far.
+      if options.seed % 2 == 1 { missChance = 0 }
+      // Without cuts, a chain has all versions of its row.
+      if options.seed % 3 == 1, !options.standby { upgradedAt = .never }
+    }
     if focus == .clientLeases {
       duration = Nanoseconds(options.duration.rawValue / 2)
       finalizedAt = .zero

@@ -52,6 +52,7 @@ final class SQLWorkload {
   private lazy var expiry = ExpiryWorkload(clients)
   private lazy var handles = SystemColumnWorkload(clients)
   private lazy var neighbours = NeighbourWorkload(clients)
+  private lazy var history = HistoryWorkload(clients)
   private lazy var storage = StorageWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
   private lazy var runs = RunWorkload(clients, log: log.runs)
@@ -102,6 +103,7 @@ final class SQLWorkload {
     if clients.focus == .expiry { try expiry.createSchema(connection) }
     if clients.focus == .handles { try handles.createSchema(connection) }
     if clients.focus == .neighbours { try neighbours.createSchema(connection) }
+    if clients.focus == .history { try connection.query(HistoryWorkload.schema) }
     if clients.focus == .storage { try connection.query(StorageWorkload.schema) }
     if clients.focus == .planned { try planned.createSchema(connection) }
   }
@@ -132,6 +134,7 @@ final class SQLWorkload {
     case .expiry: try expiry.act(connection)
     case .handles: try handles.act(connection)
     case .neighbours: try neighbours.act(connection)
+    case .history: try history.act(connection)
     case .storage: try storage.act(connection)
     case .fences: try fences?.act(connection)
     case .reclaims: try reclaims.act(connection)
@@ -419,7 +422,7 @@ final class SQLWorkload {
     let triggerTables = clients.focus == .triggers ? TriggerWorkload.tables.count + 1 : 0
     let storageTables = try clients.focus == .storage ? StorageWorkload.storedTables(connection) : 0
     let expiryTables = clients.focus == .expiry ? ExpiryWorkload.storedTables : 0
-    let singleTables = [.paths, .handles, .neighbours].contains(clients.focus) ? 1 : 0
+    let singleTables = [.paths, .handles, .neighbours, .history].contains(clients.focus) ? 1 : 0
     let exclusionTables = clients.focus == .exclusion ? ExclusionWorkload.tables.count : 0
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
