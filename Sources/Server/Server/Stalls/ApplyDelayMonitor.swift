@@ -92,14 +92,21 @@ struct ApplyDelayMonitor {
     }
   }
 
-  /// The labels have no names of tables, because `/metrics` needs no authentication.
+  /// The labels have no names of tables, because `/metrics` needs no authentication. The series `none` is always 0, so that the
+  /// metric exists on a healthy node too.
   func addMetrics(to page: inout Exposition) {
-    let samples = lasting.map { episode in
-      let cause = "work=\"\(episode.cause.work.rawValue)\",resource=\"\(episode.cause.resource.rawValue)\""
-      return ("shard=\"\(episode.backlog.shard.rawValue)\",\(cause)", episode.backlog.age.rawValue)
+    var samples: [(String, UInt64)] = [("work=\"none\",resource=\"none\"", 0)]
+    for episode in lasting {
+      let labels = "work=\"\(episode.cause.work.rawValue)\",resource=\"\(episode.cause.resource.rawValue)\""
+      if let index = samples.firstIndex(where: { $0.0 == labels }) {
+        samples[index].1 = max(samples[index].1, episode.backlog.age.rawValue)
+      } else {
+        samples.append((labels, episode.backlog.age.rawValue))
+      }
     }
     page.seconds(
-      "apply_lasting_delay_seconds", "The delay of each replica that has been behind with applying for 5 s, by cause.",
+      "apply_lasting_delay_seconds",
+      "The longest delay of the replicas that have been behind with applying for 5 s, by cause.",
       kind: "gauge", by: samples, across: .max)
   }
 }
