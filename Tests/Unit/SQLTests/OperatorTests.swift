@@ -230,6 +230,24 @@ private let smallCases = [
     #expect(spilling.engine.reservedBytes == 0)
   }
 
+  /// The values of 1,000 rows take 100 MB.
+  @Test(arguments: [
+    "repeat('x', 100000) || g", "(select string_agg(repeat('x', 50000), g::text) from generate_series(1, 2))",
+  ])
+  func aBatchOfComputedValuesIsLimitedByBytes(value: String) {
+    let node = MemoryNode(memoryBytes: 32 << 20)
+    let rows = "select g, \(value) as text from generate_series(1, 1100) g offset 0"
+    let query = "select count(*), sum(g) from (\(rows)) s where replace(text, 'x', '') = g::text"
+    #expect(node.run(query) == ["1100|605550"])
+    #expect(node.engine.reservedBytes == 0)
+  }
+
+  @Test func theValuesOfASubqueryCountAgainstTheMemory() {
+    let value = "(select string_agg(repeat('x', 50000), g::text) from generate_series(1, 2))"
+    let query = "select count(*) from generate_series(1, 1000) g where \(value) <> ''"
+    #expect(MemoryNode(memoryBytes: 32 << 20).run(query) == ["ERROR 53200"])
+  }
+
   @Test func theStateOfAWindowAggregateMustFitInMemory() {
     let node = MemoryNode(memoryBytes: 2 << 20, spillDirectory: Self.temporaryDirectory)
     let query = "select cardinality(array_agg(g) over ()) from generate_series(1, 60000) g limit 1"

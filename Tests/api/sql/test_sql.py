@@ -159,7 +159,7 @@ class Clients(SQLCase):
         self.fails("53200", self.a.execute, "select array_fill('x'::text, array[10000])::char(1000000)[]")
         self.fails("53200", self.a.execute, "select array_fill('1e130000'::text, array[100000])::numeric[]")
         self.fails("53200", self.a.execute, "select ('{' || repeat('1e130000,', 100000) || '0}')::numeric[]")
-        self.fails("53200", self.a.execute, "select repeat('x', 1000000) || g from generate_series(1, 100000) g order by 1")
+        self.fails("53200", self.a.execute, "select array_agg(repeat('x', 1000000) || g) from generate_series(1, 100000) g")
         self.a.execute("set statement_timeout = 50")
         self.fails("57014", self.a.execute, "select count(*) from generate_series(1, 10000000000)")
 

@@ -58,6 +58,8 @@ package final class ExecutionContext: WriteContext, SortContext {
   /// Pays for large intermediate values until the outermost expression has been evaluated.
   private var scratch: MemoryReservation?
   private var evaluationDepth = 0
+  /// The size of all large values that expressions have computed. It wraps around, and only its differences have a meaning.
+  private(set) var largeValueBytes = 0
   /// Created by the execution's first kernel.
   private var kernelRunner: KernelRunner?
 
@@ -232,6 +234,7 @@ package final class ExecutionContext: WriteContext, SortContext {
     try SQLLimits.checkMemory(bytes)
     environment.memory.releaseTransient()
     try reservation(&scratch).add(bytes)
+    largeValueBytes &+= bytes
   }
 
   /// Evaluates expressions whose large values count against the memory together.

@@ -200,7 +200,7 @@ final class PlanCompiler {
     let columns = projections.map { $0.column }
     let values = try ExpressionList(
       projections.map { $0.value }, copiesColumns: copiesRenamedColumns, expressions(for: input.output))
-    guard values.computesNothing else { return ProjectOperator(input, values, as: columns) }
+    guard values.computesNothing else { return ProjectOperator(input, values, of: projections) }
     input.rename(to: input.output.adding(columns, from: values))
     return input
   }

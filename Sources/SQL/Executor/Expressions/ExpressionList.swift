@@ -90,6 +90,16 @@ final class ExpressionList {
   /// Replaces the values with those for some rows. Unless these are all rows, the list must copy its columns.
   func evaluate(_ rows: Rows) throws { try evaluate(rows, isRowByRow: context.runsRowByRow) }
 
+  /// Like `evaluate`, but the new values follow the present ones. No expression may read the result of another.
+  func evaluateFurther(_ rows: Rows) throws {
+    // A kernel needs an empty vector.
+    let earlier = [Vector](width: results.count)
+    for (aside, result) in zip(earlier, results) { aside.swapContents(with: result) }
+    try evaluate(rows)
+    earlier.takeAll(from: results)
+    for (all, result) in zip(earlier, results) { all.swapContents(with: result) }
+  }
+
   /// Like `evaluate`. After an error, the shortest vector has the rows before the one that has failed.
   func evaluateRowByRow(count: Int) throws { try evaluate(Rows(count: count), isRowByRow: true) }
 
@@ -101,7 +111,7 @@ final class ExpressionList {
       guard isRowByRow, rows.count > 1, !isImmutable else { return try append(rows) }
       for index in 0..<rows.count {
         var single = Rows(only: rows[index])
-        single.following = rows.count - 1 - index
+        single.following = rows.following + rows.count - 1 - index
         try append(single)
       }
     }

@@ -6,6 +6,8 @@ final class SubqueryResult {
   let rows: Batch
   /// Pays for the rows, and for everything that is derived from them.
   let memory: MemoryReservation
+  /// Whether the subquery keeps the result until the execution ends.
+  fileprivate(set) var isKept = false
   /// For a simple ANY or ALL: the right operand for each row, and for IN and NOT IN the set of them.
   var operands: [Datum]?
   var set: Set<Datum>?
@@ -80,6 +82,7 @@ final class CompiledSubquery: ExecutionCache {
       try memory.add(row: key.values)
       try memory.add(Self.resultOverheadBytes)
       results[key] = result
+      result.isKept = true
       if !outer.isEmpty { context.subqueryResultBytes += memory.bytes }
     }
     return result

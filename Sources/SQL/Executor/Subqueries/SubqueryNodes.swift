@@ -23,7 +23,11 @@ final class SubqueryNode: ExpressionNode {
     try call.forEachResult(rows) { _, found in
       switch kind {
       case .exists: result.append(.bool(found.rows.count > 0))
-      case .scalar: result.append(found.rows.vectors.first?.first ?? .null)
+      case .scalar:
+        let value = found.rows.vectors.first?.first ?? .null
+        // The subquery pays for the value only as long as it keeps the result.
+        if !found.isKept { try context.count(value) }
+        result.append(value)
       case .array: result.append(try found.array ?? makeArray(of: found))
       case .any, .all: preconditionFailure("a subquery with a test has a node of another class")
       }
