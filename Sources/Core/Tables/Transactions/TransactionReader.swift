@@ -58,8 +58,15 @@ struct TransactionReader {
     case stop(ShardResponse)
   }
 
+  /// Where a request looks for a key, besides the rows and the intents. Each kind of entry is on other pages.
+  private struct Searches {
+    var storedLocks = false
+    /// They are searched for a missing row.
+    var tombstones: Bool
+  }
+
   /// Reads the keys in order, as far as the shard owns them and the response has space.
-  private func readEach(_ keys: [[UInt8]], _ read: (Int) throws(PageMissing) -> Step)
+  private func readEach(_ keys: [[UInt8]], _ searches: Searches, _ read: (Int) throws(PageMissing) -> Step)
     throws(PageMissing) -> ShardResponse
   {
     var rows = [RowState]()
@@ -69,9 +76,7 @@ struct TransactionReader {
       let step: Step
       do throws(PageMissing) { step = try read(rows.count) } catch {
         guard rows.isEmpty else { break }
-        for key in keys.dropFirst() where applied.state.owns(key) {
-          guard key.withBytes({ applied.store.noteReadAhead(applied.shard, $0) }) else { break }
-        }
+        if keys.count > 1 { noteReadAhead(for: keys, searches) }
         throw error
       }
       switch step {
@@ -84,11 +89,31 @@ struct TransactionReader {
     return .rows(rows, applied.shard)
   }
 
+  /// Notes the pages that the keys are going to miss, so that the disk reads them together.
+  private func noteReadAhead(for keys: [[UInt8]], _ searches: Searches) {
+    let store = applied.store
+    let hasParticipants = applied.totals.transactions.participants > 0
+    for key in keys where applied.state.owns(key) {
+      /// Returns false once the store's list is full.
+      func note(_ kind: UInt8) -> Bool {
+        var place = key
+        if place[0] != kind { place[0] = kind }
+        return place.withBytes { store.noteReadAhead(applied.shard, $0) }
+      }
+      guard note(key[0]) else { return }
+      if hasParticipants, !note(TransactionKey.intentKind) { return }
+      if hasParticipants, searches.storedLocks, !note(StoredLocks.kind) { return }
+      guard searches.tombstones else { continue }
+      let isMissing = key.withBytes { (try? store.valueCountToWrite(applied.shard, $0)) == 0 }
+      if isMissing, !note(HistoryKey.deletedKind) { return }
+    }
+  }
+
   private func get(_ keys: [[UInt8]], at timestamp: Timestamp?, _ request: ShardRequest)
     throws(PageMissing) -> ShardResponse
   {
     let writers = try WriterSearch(rowCount: keys.count, in: applied)
-    return try readEach(keys) { (index) throws(PageMissing) in
+    return try readEach(keys, Searches(tombstones: timestamp != nil)) { (index) throws(PageMissing) in
       let key = keys[index]
       let writer = try writers.writer(of: key)
       if let writer, writer.id != request.transaction, writer.blocksRead(at: timestamp) {
@@ -111,7 +136,8 @@ struct TransactionReader {
     let keys = lock.rows.map { $0.key }
     let storedLocks = try StoredLockLookup(applied)
     let writers = try WriterSearch(rowCount: keys.count, in: applied)
-    return try readEach(keys) { (index) throws(PageMissing) in
+    return try readEach(keys, Searches(storedLocks: true, tombstones: lock.since != nil)) {
+      (index) throws(PageMissing) in
       let key = keys[index]
       if SchemaEpoch.isSchemaKey(key) {
         let epoch = try SchemaEpoch.row(of: StateKey.table(of: key), in: applied)
@@ -300,7 +326,7 @@ struct TransactionReader {
     throws(PageMissing) -> ShardResponse
   {
     let others = try WriterSearch(rowCount: checks.count, besides: id, in: applied)
-    let response = try readEach(checks.map(\.key)) { (index) throws(PageMissing) in
+    let response = try readEach(checks.map(\.key), Searches(tombstones: since != nil)) { (index) throws(PageMissing) in
       let key = checks[index].key
       if checks[index].mode?.isValidatedByHolder == true {
         // The leader has checked the lock, under which the row may change but not vanish.
