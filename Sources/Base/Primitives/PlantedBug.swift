@@ -283,6 +283,8 @@
     case bulkLoadMissesDuplicate = "bulk-load-misses-duplicate"
     /// A bulk load does not send the last entries of a secondary index.
     case bulkLoadDropsLastRun = "bulk-load-drops-last-run"
+    /// A large update or delete does not send a deletion that is the last of an index's sorted entries.
+    case lastSortedDeletionLost = "last-sorted-deletion-lost"
     /// An update or a delete leaves the chunks of a large value behind.
     case replacedValueKept = "replaced-value-kept"
     /// The large values of a locked row are read at the statement's snapshot.

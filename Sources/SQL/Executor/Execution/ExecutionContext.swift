@@ -36,6 +36,10 @@ package final class ExecutionContext: WriteContext, SortContext {
   private var writeSet: WriteSet?
   private var isWriting = false
   private var largeValueWriter: LargeValueWriter?
+  var modifiedTables = ModifiedTables()
+  /// The rows that have been changed since `flushWrites` by writers that can sort their index entries, and those entries.
+  private var changedRowCount = 0
+  private var sortedIndexWrites: SortedIndexWrites?
   /// Nil until a trigger fires.
   private var triggerQueue: TriggerQueue?
 
@@ -108,6 +112,10 @@ package final class ExecutionContext: WriteContext, SortContext {
   /// Releases what was kept in order to compute further rows. A cursor can keep the context long after its last row was computed.
   func clearCaches() {
     while let cache = caches.popLast() { cache.clear() }
+    if changedRowCount > 0 {
+      changedRowCount = 0
+      sortedIndexWrites = nil
+    }
     if hasOuterValues {
       for value in outerValues.values { value.vector.removeAll() }
       hasOuterValues = false
@@ -174,9 +182,36 @@ package final class ExecutionContext: WriteContext, SortContext {
     return writer
   }
 
+  /// Makes all writes so far visible to the transaction's reads. Throws 23505 if a sorted index entry is a duplicate.
   package func flushWrites() throws {
+    try flushRows()
+    guard changedRowCount > 0 else { return }
+    changedRowCount = 0
+    try sortedIndexWrites.take()?.finish()
+  }
+
+  /// Bounds the memory of the writes after a batch of a modification. Unlike `flushWrites`, it may keep index entries back.
+  func endBatch() throws {
+    if !holdsWrites { try flushRows() }
+    if changedRowCount > 0 { try sortedIndexWrites?.limitMemory(maySend: !holdsWrites) }
+  }
+
+  @inline(__always) private func flushRows() throws {
     if isWriting { try writeSet?.flush() }
     try largeValueWriter?.flush()
+  }
+
+  /// Counts a batch of changed rows. Returns the collector for their index entries, or nil if those are written with the rows.
+  @inline(__always) func sortedIndexWrites(forChanges count: Int) -> SortedIndexWrites? {
+    changedRowCount += count
+    return changedRowCount > 1 ? chooseSortedIndexWrites(forChanges: count) : nil
+  }
+
+  @inline(never) private func chooseSortedIndexWrites(forChanges count: Int) -> SortedIndexWrites? {
+    guard !callsVolatileRoutine, !modifiedTables.overlap else { return nil }
+    let isLarge = SortedIndexWrites.isWorthwhile(rowCount: changedRowCount, batchCount: count, environment)
+    if isLarge, sortedIndexWrites == nil { sortedIndexWrites = SortedIndexWrites(self) }
+    return sortedIndexWrites
   }
 
   func openTriggerQueue() -> TriggerQueue {

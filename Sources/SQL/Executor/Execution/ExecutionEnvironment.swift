@@ -56,6 +56,8 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   func note(rowKeys: [[UInt8]], toCheckAgainst index: IndexDescriptor, of table: TableDescriptor) throws
   /// Returns what the checks of foreign keys will need for rows that are about to be written.
   func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch
+  /// Whether the transaction can continue after the statement's writes have been rolled back.
+  var hasSavepoints: Bool { get }
   /// Whether the statement is an INSERT in a routine that need not wait for its locks (Docs/Decisions/0195).
   var locksLater: Bool { get }
   /// Like `StorageTransaction.lockLater`. It adds the statement's context to the errors.

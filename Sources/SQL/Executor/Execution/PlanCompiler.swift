@@ -364,6 +364,7 @@ final class PlanCompiler {
   private func modify(_ modification: Modification, _ source: Operator, copying fields: (any FieldSource)? = nil) throws
     -> Operator
   {
+    context.modifiedTables.add(modification)
     var input = source
     if !context.runsRowByRow || modification.isIntercepted {
       if modification.buffersInput { input = MaterializeOperator(source) }

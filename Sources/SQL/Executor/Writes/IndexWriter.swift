@@ -26,6 +26,7 @@ package final class IndexWriter {
   /// Whether new rows have to be noted for a `ConflictFinder`.
   let checksConflicts: Bool
   let callsUserCode: Bool
+  private let keys: [Expression]
   /// One for each column of an inverted index.
   private let terms: [InvertedTerms]?
   /// Set for an approximate index.
@@ -48,6 +49,7 @@ package final class IndexWriter {
   init(unopened rule: IndexRule, of rules: TableRules, _ context: ExecutionContext) throws {
     descriptor = rule.index
     isValid = rule.index.isValid
+    keys = rule.keys
     callsUserCode = rule.isComputed && rule.callsUserCode
     checksConflicts = rule.index.conflicts != nil && rule.index.constraint != nil
     terms =
@@ -72,6 +74,7 @@ package final class IndexWriter {
   func open(generation: UInt64) throws { try resolved.resolve(context.environment, generation: generation) }
 
   var layout: TableLayout { resolved.layout }
+  var keyTypes: [SQLType] { keys.map { $0.type } }
 
   /// Returns the values of the key columns, or nil if the index is partial and does not have the row.
   func keyValues(of row: [Datum]) throws -> [Datum]? {

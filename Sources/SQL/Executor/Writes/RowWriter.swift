@@ -40,13 +40,20 @@ final class RowWriter {
     /// For each pending change, its row in the batch.
     var origins: [Int] = []
 
-    init(_ rules: TableRules, _ triggerRules: TriggerRules?, of table: TableDescriptor, _ context: ExecutionContext)
+    init(
+      _ rules: TableRules, _ triggerRules: TriggerRules?, for modification: Modification, _ context: ExecutionContext
+    )
       throws
     {
+      let table = modification.table
+      // The plan does not know the functions that a leaf's constraints and triggers call. Those may read or change the leaf.
+      let conditions: [Expression] = triggerRules?.list.compactMap { $0.condition } ?? []
+      let isObserved = (rules.checks + conditions).contains { $0.isVolatile }
       self.rules = rules
       columns = try PartitionColumns(rules.table, of: table)
       isWider = rules.table.columns.count > table.columns.count
-      writer = try TableWriter(unopened: rules, unchanged: [], context)
+      writer = try TableWriter(
+        unopened: rules, unchanged: [], sorting: isObserved ? .none : SortedIndexWrites.Scope(modification), context)
       constraints = ConstraintChecker(rules, Evaluator(context))
       triggers = try triggerRules.map { try TriggerRunner($0, context) }
       generator = try RowGenerator(rules, context)
@@ -126,10 +133,10 @@ final class RowWriter {
   private func target(_ oid: OID) throws -> Target {
     let target = try targets.value(for: oid) { () -> Target in
       guard let tree = modification.partitions else {
-        return try Target(modification.rules, modification.triggers, of: modification.table, context)
+        return try Target(modification.rules, modification.triggers, for: modification, context)
       }
       let (rules, triggers) = try tree.rules(of: tree.table(oid), context.environment.planning)
-      return try Target(rules, triggers, of: modification.table, context)
+      return try Target(rules, triggers, for: modification, context)
     }
     guard !target.isOpen else { return target }
     if modification.partitions != nil {

@@ -15,6 +15,8 @@ import FSTables
 ///    leave its locks pending, and one whose keys are certain to be free may leave them to the commit.
 /// 3. The keys are written in order. Like PostgreSQL, this checks uniqueness row by row.
 ///
+/// In a large statement, step 1 passes the keys of most indexes to `SortedIndexWrites` instead.
+///
 /// A writer can serve many statements, one after the other. It keeps only empty buffers between calls.
 package final class TableWriter {
   package typealias Change = ChangedRow
@@ -46,6 +48,7 @@ package final class TableWriter {
   /// Whether an update gives no foreign key, from or to the table, anything to check.
   private let updatesKeepReferences: Bool
   private let hasPrimaryKey: Bool
+  private let sorting: SortedIndexWrites.Scope
   private let unpublishable: UnpublishableChanges?
   private let isPublished: Bool
   /// The directory for which `recordsChanges` was determined.
@@ -76,12 +79,14 @@ package final class TableWriter {
 
   /// Creates a writer that is ready for the context's current statement.
   package convenience init(_ rules: TableRules, _ context: ExecutionContext) throws {
-    try self.init(unopened: rules, unchanged: [], context)
+    try self.init(unopened: rules, unchanged: [], sorting: .none, context)
     try open()
   }
 
   /// `unchanged` has the positions of the columns whose values every update keeps.
-  init(unopened rules: TableRules, unchanged: [Int], _ context: ExecutionContext) throws {
+  init(unopened rules: TableRules, unchanged: [Int], sorting: SortedIndexWrites.Scope, _ context: ExecutionContext)
+    throws
+  {
     let table = rules.table
     let unchangedIDs = Set(unchanged.map { table.columns[$0].id })
     let keepsKeys = table.primaryKey?.columns.allSatisfy { unchangedIDs.contains($0.id) } ?? true
@@ -105,6 +110,8 @@ package final class TableWriter {
     updatesKeepReferences = keepsKeys && keepsForeignKeys && keepsUniqueKeys
     assignedKeyColumns = table.keyColumnPositions.filter { !unchanged.contains($0) }
     hasPrimaryKey = table.primaryKey != nil
+    // The rows of a temporary table are not in pages.
+    self.sorting = secondary.isEmpty || table.oid.isTemporary ? .none : sorting
     unpublishable = rules.unpublishable
     isPublished = rules.isPublished
     resolved = ResolvedLayout(table, index: nil)
@@ -117,6 +124,9 @@ package final class TableWriter {
     let generation = environment.directoryGeneration
     try resolved.resolve(environment, generation: generation)
     context.note(group: resolved.layout.group)
+    if !secondary.isEmpty, environment.storage.hasUnsentEntries(of: resolved.layout.stored.id) {
+      throw changedDuringSort
+    }
     if generation != recordingGeneration {
       recordingGeneration = generation
       recordsChanges = environment.recordsChanges(of: primary.table, isPublished: isPublished)
@@ -125,6 +135,13 @@ package final class TableWriter {
   }
 
   package var primary: TableLayout { resolved.layout }
+
+  /// A statement that calls a volatile function does not sort its entries, but a function of another kind can call one.
+  private var changedDuringSort: SQLError {
+    SQLError.unsupported(
+      "changing table \"\(primary.table.name)\" in a function that a large UPDATE, DELETE or MERGE of that table calls",
+      hint: "Declare the function that the statement calls as VOLATILE.")
+  }
 
   /// Applies changes in order, and returns the key of the last change's new row, if it has one.
   /// Calls `progress` with the position of the change that it is about to process, or with nil for work that concerns them all.
@@ -170,10 +187,11 @@ package final class TableWriter {
   {
     let primary = primary
     context.environment.charge(work: changes.count * (1 + secondary.count) * Self.workPerKey)
+    let sorted = sorting == .none ? nil : context.sortedIndexWrites(forChanges: changes.count)
     var lastKey: [UInt8]?
     for position in changes.indices {
       progress(position)
-      lastKey = try translate(at: position, of: changes, primary)
+      lastKey = try translate(at: position, of: changes, primary, sorted)
       if let lastKey { try noteKey(lastKey) }
     }
     progress(nil)
@@ -397,7 +415,9 @@ package final class TableWriter {
   // MARK: - Translating changes
 
   /// Appends the removals, the additions and the keys of one change. Returns the key of its new row.
-  private func translate(at position: Int, of changes: [Change], _ primary: TableLayout) throws -> [UInt8]? {
+  private func translate(at position: Int, of changes: [Change], _ primary: TableLayout, _ sorted: SortedIndexWrites?)
+    throws -> [UInt8]?
+  {
     // Copying the parts is several times cheaper than copying the change.
     let old = changes[position].old
     let new = changes[position].new
@@ -422,8 +442,9 @@ package final class TableWriter {
       if let newKey { keyChanges.append((old.key, newKey)) }
     }
     if let old, losesKey(old.values, becoming: new) { rowsLosingKeys.append(old.key) }
+    sorted?.beginChange(in: primary.stored.id)
     for index in keepsKey ? affectedByUpdates : secondary {
-      try translate(changes[position], newKey: newKey, in: index)
+      try translate(changes[position], newKey: newKey, in: index, sorted)
     }
     for index in start.removals..<removals.count { keys.append(removals[index].key) }
     for index in start.additions..<additions.count { keys.append(additions[index].key) }
@@ -461,7 +482,8 @@ package final class TableWriter {
     return try primary.key(keyValues)
   }
 
-  private func translate(_ change: Change, newKey: [UInt8]?, in index: IndexWriter) throws {
+  private func translate(_ change: Change, newKey: [UInt8]?, in index: IndexWriter, _ sorted: SortedIndexWrites?) throws
+  {
     oldEntries.recycle()
     newEntries.recycle()
     // PostgreSQL need not evaluate an unchanged index, and the action of a foreign key would do so as the table's owner, with the
@@ -480,6 +502,7 @@ package final class TableWriter {
         kept = Set(oldEntries.map { $0.key }).intersection(newEntries.map { $0.key })
       }
     }
+    if let sorted, sorted.accepts(index, in: sorting) { return try passEntries(except: kept, of: index, to: sorted) }
     for entry in oldEntries where kept.isEmpty || !kept.contains(entry.key) {
       // While a unique index is built, the row may have no entry yet, and a duplicate may have one with the same key.
       removals.append(Removal(key: entry.key, owner: index.isValid ? nil : change.old?.key))
@@ -488,6 +511,13 @@ package final class TableWriter {
       additions.append(
         Addition(key: entry.key, row: entry.value, unique: entry.uniqueValues.map { (index.descriptor, $0) }))
     }
+  }
+
+  @inline(never) private func passEntries(
+    except kept: Set<[UInt8]>, of index: IndexWriter, to sorted: SortedIndexWrites
+  ) throws {
+    for entry in oldEntries where kept.isEmpty || !kept.contains(entry.key) { try sorted.remove(entry, from: index) }
+    for entry in newEntries where kept.isEmpty || !kept.contains(entry.key) { try sorted.add(entry, to: index) }
   }
 
   private static func areEqual(_ a: [UInt8], _ b: [UInt8]) -> Bool { withBytes(a, b) { $0.equals($1) } }

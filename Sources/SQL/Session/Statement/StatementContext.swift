@@ -208,6 +208,8 @@ extension StatementContext: ExecutionEnvironment {
 
   package var loadSettings: LoadSettings { node.engine.loads }
 
+  package var hasSavepoints: Bool { session.transaction.savepointCount > 0 || storage.outer != nil }
+
   package func spansShards(_ tables: [TableDescriptor]) -> Bool {
     node.directory.spansShards(tables.lazy.map { $0.storage })
   }

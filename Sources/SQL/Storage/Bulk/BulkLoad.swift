@@ -10,8 +10,13 @@ package struct LoadSettings: Sendable {
   package var runBytes: Int
   /// The most memory for the unsorted entries of one statement, in bytes.
   package var bufferBytesMax: Int
+  /// An UPDATE, a DELETE or a MERGE of this many rows reads its rows and writes its index entries in key order (Docs/Decisions/0283).
+  package var changedRowsMin: Int
 
-  package init(rowsMin: Int = 256, runBytes: Int = 256 << 10, bufferBytesMax: Int = 128 << 20) {
+  package init(
+    rowsMin: Int = 256, runBytes: Int = 256 << 10, bufferBytesMax: Int = 128 << 20, changedRowsMin: Int = 1_024
+  ) {
+    self.changedRowsMin = changedRowsMin
     self.rowsMin = rowsMin
     self.runBytes = runBytes
     self.bufferBytesMax = bufferBytesMax
@@ -28,6 +33,8 @@ package struct LoadSettings: Sendable {
 /// If the temporary space or the memory of a merge would run out, the table's entries are sent early. Later runs then overlap them,
 /// which is slower but has no limit.
 ///
+/// The index entries of a large UPDATE or DELETE always take the second route, and include deletions (Docs/Decisions/0283).
+///
 /// Invariant: a table's entries are sent all at once. Of two equal keys, the one that is sent later thus has the higher ordinal.
 package final class BulkLoad {
   /// One stored table.
@@ -36,6 +43,8 @@ package final class BulkLoad {
     /// Whether a key that exists is an error.
     let isUnique: Bool
     var spill: EntrySpill?
+    /// Whether an attempt to spill has failed since the entries were last sent. The file then accepts no further section.
+    var hasFailedSpill = false
     /// Whether all entries that have left the buffer came in key order.
     var isInOrder = true
     var lastKey: [UInt8] = []
@@ -50,7 +59,9 @@ package final class BulkLoad {
     }
   }
 
-  private let targets: [Target]
+  private var targets: [Target]
+  /// Whether the entries are those of changed rows, as opposed to loaded ones.
+  private let isForChanges: Bool
   private let settings: LoadSettings
   private let environment: any StorageEnvironment
   private let context: any WriteContext
@@ -64,9 +75,25 @@ package final class BulkLoad {
   /// `areUnique` has one element for each stored table.
   package init(areUnique: [Bool], _ environment: any StorageEnvironment, _ context: any WriteContext) {
     targets = areUnique.map { Target(isUnique: $0, environment.memory) }
+    isForChanges = false
     settings = environment.loadSettings
     self.environment = environment
     self.context = context
+  }
+
+  /// Creates a load for the index entries of changed rows. It has no stored table yet, and sends runs at any size.
+  package init(forChangesIn environment: any StorageEnvironment, _ context: any WriteContext) {
+    targets = []
+    isForChanges = true
+    settings = environment.loadSettings
+    self.environment = environment
+    self.context = context
+  }
+
+  /// Adds a stored table, and returns its number.
+  package func addTarget(isUnique: Bool) -> Int {
+    targets.append(Target(isUnique: isUnique, environment.memory))
+    return targets.count - 1
   }
 
   package func buffer(of target: Int) -> EntryBuffer { targets[target].buffer }
@@ -88,10 +115,18 @@ package final class BulkLoad {
     for (number, target) in targets.enumerated() where target.buffer.byteCount >= settings.runBytes {
       if target.continuesInOrder { try send(number) }
     }
+    try limitMemory(maySend: true)
+  }
+
+  /// Brings the buffers under their limit. Without `maySend`, the entries that cannot be spilled stay in memory.
+  package func limitMemory(maySend: Bool) throws {
     while heldBytes > bytesMax {
       let sizes = targets.map { $0.buffer.byteCount }
       guard let largest = sizes.indices.max(by: { sizes[$0] < sizes[$1] }) else { return }
-      if try !spill(targets[largest]) { try send(largest) }
+      environment.leaveLane()
+      if try spill(targets[largest]) { continue }
+      guard maySend else { return }
+      try send(largest)
     }
   }
 
@@ -122,7 +157,7 @@ package final class BulkLoad {
   private func chooseSender() -> EntrySender {
     if let sender { return sender }
     let isLarge = targets.contains { $0.buffer.count >= settings.rowsMin || $0.spill != nil }
-    let usesRuns = isLarge || heldBytes >= min(settings.runBytes, bytesMax)
+    let usesRuns = isForChanges || isLarge || heldBytes >= min(settings.runBytes, bytesMax)
     let chosen = EntrySender(usesRuns: usesRuns, runBytes: settings.runBytes, environment, context)
     sender = chosen
     return chosen
@@ -148,12 +183,13 @@ package final class BulkLoad {
     try sender.flush()
     if target.isInOrder { target.lastKey = [UInt8](copying: buffer[buffer.count - 1].key) }
     target.spill = nil
+    target.hasFailedSpill = false
     buffer.removeAll()
   }
 
   /// Moves a buffer to disk. Returns false if that is not possible.
   private func spill(_ target: Target) throws -> Bool {
-    guard environment.spillDirectory != nil,
+    guard environment.spillDirectory != nil, !target.hasFailedSpill,
       target.spill?.mergeBytes ?? 0 < max(bytesMax, Self.bufferBytesMin) / 2
     else { return false }
     target.isInOrder = false
@@ -162,10 +198,17 @@ package final class BulkLoad {
       let spill = try target.spill ?? EntrySpill(environment)
       target.spill = spill
       try spill.append(target.buffer)
-    } catch let error as SQLError where error.state == .diskFull || error.state == .insufficientResources {
+    } catch let error as SQLError where continuesWithoutFile(after: error) {
+      target.hasFailedSpill = true
       return false
     }
     target.buffer.removeAll()
     return true
+  }
+
+  /// PostgreSQL needs no temporary file for an UPDATE or a DELETE, so `temp_file_limit` must not fail one.
+  private func continuesWithoutFile(after error: SQLError) -> Bool {
+    error.state == .diskFull || error.state == .insufficientResources
+      || isForChanges && error.state == .configurationLimitExceeded
   }
 }

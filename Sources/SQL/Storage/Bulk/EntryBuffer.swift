@@ -6,25 +6,29 @@ import FSVectors
 /// A key and its stored row that a load is going to write. It is a view of memory that belongs to a buffer or a cursor.
 ///
 ///     ordinal (6 bytes) and key length (2) | row length (4) | note length (4) | key | row | note
+///
+/// The highest bit of the note's length marks the deletion of the key.
 struct LoadEntry {
   let start: UnsafeRawPointer
 
   static var headerBytes: Int { 16 }
+  private static var deletionFlag: UInt32 { 1 << 31 }
 
   static func writeHeader(
-    at start: UnsafeMutableRawPointer, ordinal: Int, keyBytes: Int, rowBytes: Int, noteBytes: Int
+    at start: UnsafeMutableRawPointer, ordinal: Int, keyBytes: Int, rowBytes: Int, noteBytes: Int, isDeletion: Bool
   ) {
     precondition(ordinal >> 47 == 0 && keyBytes <= UInt16.max, "the numbers fit into the header")
     start.storeBytes(of: ordinal << 16 | keyBytes, as: Int.self)
     start.storeBytes(of: UInt32(rowBytes), toByteOffset: 8, as: UInt32.self)
-    start.storeBytes(of: UInt32(noteBytes), toByteOffset: 12, as: UInt32.self)
+    start.storeBytes(of: UInt32(noteBytes) | (isDeletion ? deletionFlag : 0), toByteOffset: 12, as: UInt32.self)
   }
 
   /// The place of the entry's row in the input, such as its line number.
   var ordinal: Int { start.loadUnaligned(as: Int.self) >> 16 }
   private var keyBytes: Int { start.loadUnaligned(as: Int.self) & 0xFFFF }
   private var rowBytes: Int { Int(start.loadUnaligned(fromByteOffset: 8, as: UInt32.self)) }
-  private var noteBytes: Int { Int(start.loadUnaligned(fromByteOffset: 12, as: UInt32.self)) }
+  private var noteBytes: Int { Int(start.loadUnaligned(fromByteOffset: 12, as: UInt32.self) & ~Self.deletionFlag) }
+  var isDeletion: Bool { start.loadUnaligned(fromByteOffset: 12, as: UInt32.self) & Self.deletionFlag != 0 }
   var byteCount: Int { Self.headerBytes &+ keyBytes &+ rowBytes &+ noteBytes }
 
   var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start + Self.headerBytes, count: keyBytes) }
@@ -101,11 +105,14 @@ package final class EntryBuffer {
     return start
   }
 
-  @discardableResult func commit(ordinal: Int, keyBytes: Int, rowBytes: Int, noteBytes: Int = 0) -> LoadEntry {
+  @discardableResult func commit(
+    ordinal: Int, keyBytes: Int, rowBytes: Int, noteBytes: Int = 0, isDeletion: Bool = false
+  ) -> LoadEntry {
     let start = freeStart
     let bytes = LoadEntry.headerBytes + keyBytes + rowBytes + noteBytes
     precondition(bytes <= free.count && count < slots.count, "the entry fits into the prepared space")
-    LoadEntry.writeHeader(at: start, ordinal: ordinal, keyBytes: keyBytes, rowBytes: rowBytes, noteBytes: noteBytes)
+    LoadEntry.writeHeader(
+      at: start, ordinal: ordinal, keyBytes: keyBytes, rowBytes: rowBytes, noteBytes: noteBytes, isDeletion: isDeletion)
     let entry = LoadEntry(start: UnsafeRawPointer(start))
     if isSorted, count > 0, entry.key.order(slots[count - 1].key) < 0 { isSorted = false }
     slots.initializeElement(at: count, to: entry)
@@ -124,6 +131,13 @@ package final class EntryBuffer {
     row.withBytes { fields.writeBytes($0) }
     note.withBytes { fields.writeBytes($0) }
     commit(ordinal: ordinal, keyBytes: key.count, rowBytes: row.count, noteBytes: note.count)
+  }
+
+  /// Adds the deletion of a key. Throws 53200.
+  package func appendDeletion(ordinal: Int, key: [UInt8]) throws {
+    var fields = FieldWriter(try prepare(bytesMax: key.count), capacity: key.count)
+    key.withBytes { fields.writeBytes($0) }
+    commit(ordinal: ordinal, keyBytes: key.count, rowBytes: 0, isDeletion: true)
   }
 
   @inline(never) private func addBlock(for bytes: Int) throws {

@@ -8,6 +8,12 @@ import FSTables
 ///
 /// A duplicate is either next to its twin in the sorted entries, or is rejected by its shard. Runs are staged without waiting, so a
 /// rejection arrives some runs later. Once a duplicate is known, the load will fail, and entries with higher ordinals are skipped.
+///
+/// The entries of one key take effect in the order of their ordinals, although a run has each key only once:
+///
+///     deletion, addition    one `put`. The key was the statement's own, so it is not checked
+///     addition, deletion    two runs. A unique key then belonged to another row, and its shard rejects the first run's entry
+///     addition, addition    a duplicate
 package final class EntrySender {
   package struct Duplicate {
     package let ordinal: Int
@@ -39,6 +45,8 @@ package final class EntrySender {
   /// The last key since `begin`.
   private let lastKey = UnsafeMutableRawBufferPointer.allocate(byteCount: StateKey.bytesMax, alignment: 16)
   private var lastKeyBytes = 0
+  /// The ordinal of a deletion of the last key, while an addition may still replace it.
+  private var heldDeletion: Int?
   /// The staged runs that may still report duplicates, by ascending number. The node's backpressure bounds them.
   private var unfinished: [(number: Int, piece: Piece)] = []
   /// The runs that wait for their locks.
@@ -57,7 +65,7 @@ package final class EntrySender {
 
   /// Starts a sorted list of entries for one stored table. Equal keys must come by ascending ordinal.
   func begin(target: Int, isUnique: Bool) {
-    precondition(piece.run.isEmpty, "the previous list has been ended")
+    precondition(piece.run.isEmpty && heldDeletion == nil, "the previous list has been ended")
     piece.target = target
     kind = isUnique ? .insert : .put
     lastKeyBytes = 0
@@ -65,10 +73,50 @@ package final class EntrySender {
 
   func add(_ entry: LoadEntry) throws {
     guard entry.ordinal < ignoredOrdinal else { return }
-    let key = entry.key
-    guard !key.equals(UnsafeRawBufferPointer(lastKey).part(0, lastKeyBytes)) else { return noteRepeated(entry) }
+    let isRepeated = entry.key.equals(previousKey)
+    guard !entry.isDeletion, heldDeletion == nil else { return try addBesideDeletion(entry, isRepeated: isRepeated) }
+    guard !isRepeated else { return noteRepeated(entry) }
+    remember(entry.key)
+    try append(entry, as: kind)
+  }
+
+  /// Writes the entries that have been added. It ends a list.
+  func flush() throws {
+    #if PLANTED_BUGS
+      if PlantedBug.lastSortedDeletionLost.isPlanted { heldDeletion = nil }
+    #endif
+    try appendHeldDeletion()
+    try sendPiece()
+  }
+
+  private var previousKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(lastKey).part(0, lastKeyBytes) }
+
+  @inline(__always) private func remember(_ key: UnsafeRawBufferPointer) {
     lastKey.copyMemory(from: key)
     lastKeyBytes = key.count
+  }
+
+  /// Adds an entry that is a deletion, or follows one.
+  @inline(never) private func addBesideDeletion(_ entry: LoadEntry, isRepeated: Bool) throws {
+    precondition(usesRuns, "deletions are sent only in runs")
+    if !isRepeated {
+      try appendHeldDeletion()
+      remember(entry.key)
+    } else if heldDeletion == nil {
+      try sendPiece()
+    }
+    heldDeletion = entry.isDeletion ? entry.ordinal : nil
+    if !entry.isDeletion { try append(entry, as: isRepeated ? .put : kind) }
+  }
+
+  private func appendHeldDeletion() throws {
+    guard let ordinal = heldDeletion.take() else { return }
+    if kind == .insert { piece.ordinals.append(ordinal) }
+    piece.run.append(.delete, key: previousKey, row: UnsafeRawBufferPointer(start: nil, count: 0))
+    if piece.run.byteCount >= runBytes { try sendPiece() }
+  }
+
+  @inline(__always) private func append(_ entry: LoadEntry, as entryKind: SortedRun.Kind) throws {
     if usesRuns, piece.run.isEmpty {
       piece.run = SortedRun(capacity: runBytes + SortedRun.entryHeaderBytes + entry.byteCount)
     }
@@ -76,12 +124,11 @@ package final class EntrySender {
       if !entry.note.isEmpty { piece.notes[piece.run.count] = [UInt8](copying: entry.note) }
       piece.ordinals.append(entry.ordinal)
     }
-    piece.run.append(kind, key: key, row: entry.row)
-    if piece.run.byteCount >= runBytes { try flush() }
+    piece.run.append(entryKind, key: entry.key, row: entry.row)
+    if piece.run.byteCount >= runBytes { try sendPiece() }
   }
 
-  /// Writes the entries that have been added. It ends a list.
-  func flush() throws {
+  private func sendPiece() throws {
     guard !piece.run.isEmpty else { return }
     let full = exchange(&piece, with: Piece(target: piece.target))
     try environment.checkInterrupt()

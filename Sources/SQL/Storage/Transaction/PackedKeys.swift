@@ -6,6 +6,13 @@ struct PackedKeys {
   private var ends: [Int] = []
 
   var count: Int { ends.count }
+  /// The memory of the keys and of their `sortedPositions`, in bytes.
+  var byteCount: Int { bytes.capacity + (ends.capacity + ends.count) * MemoryLayout<Int>.stride }
+
+  /// Calls `visit` with the keys at some positions.
+  func forEach(at positions: ArraySlice<Int>, _ visit: (UnsafeRawBufferPointer) -> Void) {
+    withView { keys in for position in positions { visit(keys[position]) } }
+  }
 
   mutating func append(_ key: [UInt8]) {
     bytes.append(contentsOf: key)

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLTypes
+import FSSchema
 import FSTables
 
 // Runs are sorted writes that need no locks and no memory on the node (Docs/Decisions/0102).
@@ -16,7 +17,11 @@ struct StagedRuns {
   var duplicates: [RunDuplicate] = []
   /// See `preferAnchor`.
   fileprivate var anchor: [UInt8]?
-  /// Whether the transaction has staged a run, or has named an anchor for one.
+  /// See `countChangedRows`.
+  fileprivate var changedRows = 0
+  /// See `beginSortingEntries`.
+  fileprivate var tablesWithUnsentEntries: [TableID] = []
+  /// Whether any other property has left its initial value.
   fileprivate(set) var isUsed = false
 
   /// Called after a rollback to a savepoint.
@@ -31,6 +36,26 @@ extension StorageTransaction {
   package func preferAnchor(_ key: [UInt8]) {
     runs.anchor = key
     runs.isUsed = true
+  }
+
+  /// Adds to the number of rows that the transaction has changed in statements of many rows, and returns the sum.
+  package func countChangedRows(_ count: Int) -> Int {
+    runs.changedRows += count
+    runs.isUsed = true
+    return runs.changedRows
+  }
+
+  /// Notes that the current statement holds index entries of a stored table back, until it calls `endSortingEntries`.
+  package func beginSortingEntries(of table: TableID) {
+    runs.tablesWithUnsentEntries.append(table)
+    runs.isUsed = true
+  }
+
+  package func endSortingEntries(of table: TableID) { runs.tablesWithUnsentEntries.removeAll { $0 == table } }
+
+  /// Whether the indexes of a stored table may disagree with its rows, so that no other statement may change the table.
+  @inline(__always) package func hasUnsentEntries(of table: TableID) -> Bool {
+    runs.isUsed && runs.tablesWithUnsentEntries.contains(table)
   }
 
   /// Queues runs in this order, and waits only while the node has too many unfinished ones. A row that another transaction has

@@ -244,11 +244,16 @@ final class SQLClients: ScriptedClient {
     return isComplete
   }
 
+  /// In a third of the runs, an update or a delete of a few rows sorts its row keys and its index entries, as a large one does.
+  var sortsChanges: Bool { world.options.seed % 3 == 0 }
+
   /// Most engines treat a few rows as a load, so that small tables reach the runs of inserts, index builds and rewrites.
   private func chooseLoadSettings() -> LoadSettings {
     guard random.chance(3, outOf: 4) else { return LoadSettings() }
-    return LoadSettings(
+    var settings = LoadSettings(
       rowsMin: 2 + Int(random.below(4)), runBytes: 64 << random.below(7), bufferBytesMax: 512 << random.below(6))
+    if sortsChanges { settings.changedRowsMin = 2 + settings.rowsMin % 2 }
+    return settings
   }
 
   /// Returns the engine of the machine's current process.

@@ -220,7 +220,27 @@ final class SQLWorkload {
       isSame || log.mayHaveLosses, "a row lock excludes changes", "for \(mode): \(before), then \(after)")
   }
 
+  /// Returns a statement that changes several items. Some take codes that other rows of the same statement have given up.
+  private func changeOfMany() -> String {
+    let some = clients.pick(["id % 3 = \(below(3))", "tag = \(below(Self.tags))", "code >= \(below(4 * Self.items))"])
+    let nextTag = "(tag + 1) % \(Self.tags)"
+    return switch below(6) {
+    case 0: "update items set tag = \(nextTag), code = (code + \(1 + below(4))) % \(4 * Self.items) where \(some)"
+    case 1: "update items set code = nullif(4 * id + \(below(5)), \(4 * Self.items)) where \(some)"
+    case 2: "update items set code = id where \(some)"
+    case 3: "delete from items where \(some)"
+    case 4: "with gone as (delete from items where \(some) returning id) select count(*) from gone"
+    default:
+      """
+      merge into items using generate_series(\(below(4)), \(Self.items - 1), 3) s (n) on id = n
+      when matched and tag = 0 then delete when matched then update set tag = \(nextTag), code = null
+      when not matched then insert (id, tag, code) values (n, 1, 4 * n + \(below(4)))
+      """
+    }
+  }
+
   private func change() -> String {
+    if clients.sortsChanges, below(3) == 0 { return changeOfMany() }
     let (id, tag, code) = (below(Self.items), below(Self.tags), below(8) == 0 ? "null" : "\(below(4 * Self.items))")
     return switch below(10) {
     case 8, 9:

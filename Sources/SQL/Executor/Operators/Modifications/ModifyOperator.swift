@@ -5,7 +5,8 @@ import FSSQLTypes
 /// The part that INSERT, UPDATE and DELETE have in common. It applies the modification to each batch of the input, and returns the
 /// affected rows for RETURNING.
 ///
-/// The writes of a batch are flushed at its end, unless the rest of the statement must not see them.
+/// The writes of a batch are flushed at its end, unless the rest of the statement must not see them. The index entries of a large
+/// UPDATE, DELETE or MERGE follow later (`SortedIndexWrites`).
 class ModifyOperator: UnaryOperator {
   let writer: TableWriter
   let constraints: ConstraintChecker
@@ -20,7 +21,8 @@ class ModifyOperator: UnaryOperator {
 
   /// `unchanged` has the positions of the columns that keep their values in an UPDATE.
   init(_ input: Operator, _ modification: Modification, unchanged: [Int] = [], output: VectorSet) throws {
-    writer = try TableWriter(unopened: modification.rules, unchanged: unchanged, input.context)
+    writer = try TableWriter(
+      unopened: modification.rules, unchanged: unchanged, sorting: SortedIndexWrites.Scope(modification), input.context)
     constraints = ConstraintChecker(modification.rules, Evaluator(input.context))
     triggers = try modification.triggers.map { try TriggerRunner($0, input.context) }
     mayReadWrites = modification.buffersInput && !modification.isIntercepted
@@ -45,7 +47,7 @@ class ModifyOperator: UnaryOperator {
   final override func produce(wanted: Int) throws -> Int? {
     guard let count = try readInput(wanted: context.runsRowByRow ? wanted : Batch.sizeMax) else { return nil }
     let affected = try apply(count: count)
-    if !context.holdsWrites { try context.flushWrites() }
+    try context.endBatch()
     return affected
   }
 

@@ -18,7 +18,8 @@ import Synchronization
 /// With a `KeySource`, the scan starts again for each portion of the keys.
 ///
 /// An entry of a secondary index has the key of its row and the values of some columns. Unless those are all that the plan
-/// needs, the rows of each block of entries are then read by their keys.
+/// needs, the rows of each block of entries are then read by their keys. A long scan for rows that are going to be locked
+/// sorts those keys first, unless the plan needs the order of the index.
 ///
 /// A single row is decoded where it lies, without a block. The parts that handle blocks are created when they are first needed.
 final class TableScanOperator: Operator {
@@ -47,6 +48,8 @@ final class TableScanOperator: Operator {
   /// Whether an update can move the table's rows to another partition.
   private let mayLoseRows: Bool
   private let isIndexOnly: Bool
+  /// Whether the keys from many index entries pass through `rowKeySorter`.
+  private let sortsRowKeys: Bool
   /// Whether the consumer is known to read all rows, so that none is read ahead in vain.
   private let isReadToEnd: Bool
   /// The table or the index whose scans are counted, and its counters from the first run on. A combination counts its own.
@@ -75,6 +78,9 @@ final class TableScanOperator: Operator {
   private var pointKeys: KeyReader?
   private var rowKeys: KeyReader?
   private var rowKey: [UInt8] = []
+  /// The index entries that this run has read in blocks, if `sortsRowKeys`.
+  private var entryCount = 0
+  private var rowKeySorter: RowKeySorter?
 
   private static let firstBlockRows = 16
   /// A scan that runs for each outer row often needs only its first entry, and each further one costs a read by key.
@@ -107,6 +113,7 @@ final class TableScanOperator: Operator {
     locksForClause = scan.locksForClause
     mayLoseRows = scan.table.partitionOf != nil
     isIndexOnly = scan.isIndexOnly
+    sortsRowKeys = scan.returnsStoredRow && !scan.access.providesOrder && source == nil
     self.isReadToEnd = isReadToEnd
     let counted = (scan.access.index ?? (scan.access.isWhole ? nil : scan.table.primaryKey))?.oid ?? scan.table.oid
     countedRelation = given == nil && scan.access.combination == nil ? counted : nil
@@ -151,6 +158,10 @@ final class TableScanOperator: Operator {
     entries?.reset()
     pointKeys?.reset()
     rowKeys?.reset()
+    if entryCount > 0 {
+      entryCount = 0
+      rowKeySorter = nil
+    }
   }
 
   /// The layout of the table or the index whose keys are scanned, and of the one whose rows are decoded.
@@ -183,7 +194,7 @@ final class TableScanOperator: Operator {
   private var isExhausted: Bool {
     guard case .finished = state else { return false }
     return !batches.isHolding && decoder?.hasRows != true && pointKeys?.remaining ?? 0 == 0
-      && rowKeys?.remaining ?? 0 == 0
+      && rowKeys?.remaining ?? 0 == 0 && (entryCount == 0 || rowKeySorter?.isEmpty != false)
   }
 
   /// Returns what `produce` returns once all keys have been read.
@@ -282,6 +293,7 @@ final class TableScanOperator: Operator {
     if batches.isHolding { return try batches.nextHeld(wanted: wanted, environment) }
     if let decoder, decoder.hasRows { return try decodeBlock(decoder, environment) }
     if let rowKeys, rowKeys.remaining > 0 { return try lookUpRows(rowKeys, environment) }
+    if entryCount > 0, let count = try lookUpSortedRows(environment) { return count }
     if let pointKeys, pointKeys.remaining > 0 { return try readPoints(pointKeys, environment) }
     blockRows = nextBlockRows(wanted: wanted)
     switch state {
@@ -391,8 +403,32 @@ final class TableScanOperator: Operator {
   /// Starts to read the rows to which a block of entries points.
   private func follow(_ block: RowBlock, _ environment: any ExecutionEnvironment) throws -> Int {
     guard block.count > 0 else { return 0 }
+    if sortsRowKeys, try collectRowKeys(of: block, environment) { return 0 }
     try addRowKeys(of: block, environment)
     return try finish(.entry, environment)
+  }
+
+  /// Passes the keys to which a block of entries points to the sorter. Returns false as long as the scan is too short for that.
+  @inline(never) private func collectRowKeys(of block: RowBlock, _ environment: any ExecutionEnvironment) throws -> Bool
+  {
+    entryCount += block.count
+    guard entryCount > environment.loadSettings.changedRowsMin else { return false }
+    let sorter = rowKeySorter ?? RowKeySorter(environment)
+    rowKeySorter = sorter
+    environment.charge(work: 4 * block.count)
+    for position in 0..<block.count {
+      try table.layout.encodeRowKey(of: block.row(at: position), in: &rowKey)
+      sorter.add(rowKey)
+    }
+    return true
+  }
+
+  /// Returns nil unless the sorter has keys ready.
+  @inline(never) private func lookUpSortedRows(_ environment: any ExecutionEnvironment) throws -> Int? {
+    guard let rowKeySorter, let rowKeys else { return nil }
+    let isComplete = if case .finished = state { pointKeys?.remaining ?? 0 == 0 } else { false }
+    guard try rowKeySorter.supply(rowKeys, isComplete: isComplete, environment) else { return nil }
+    return try lookUpRows(rowKeys, environment)
   }
 
   private func addRowKeys(of block: RowBlock, _ environment: any ExecutionEnvironment) throws {

@@ -27,7 +27,7 @@ final class BulkWriter {
     let index: IndexWriter?
     /// The positions of the columns that its entries depend on.
     let positions: [Int]
-    let keyTypes: [SQLType]
+    let duplicates: DuplicateCodec
   }
 
   private let table: TableDescriptor
@@ -66,13 +66,16 @@ final class BulkWriter {
     if writesRows {
       let layout = try environment.layout(of: table, index: nil)
       let types = layout.keyPositions.map { table.columns[$0].type }
-      targets.append(Target(layout: layout, index: nil, positions: Array(table.columns.indices), keyTypes: types))
+      targets.append(
+        Target(
+          layout: layout, index: nil, positions: Array(table.columns.indices),
+          duplicates: DuplicateCodec(layout: layout, keyTypes: types)))
     }
     for rule in rules.indexes {
       let writer = try IndexWriter(rule, of: rules, Evaluator(context))
       let positions = Self.positions(for: rule.index, of: table)
       targets.append(
-        Target(layout: writer.layout, index: writer, positions: positions, keyTypes: rule.keys.map(\.type)))
+        Target(layout: writer.layout, index: writer, positions: positions, duplicates: DuplicateCodec(writer)))
     }
     self.table = table
     self.columns = columns
@@ -204,7 +207,8 @@ final class BulkWriter {
     guard let index = target.index else {
       let key = try key(of: values, at: row, target.layout)
       let stored = try encode(values, target.layout)
-      let note = target.layout.hasPointers(stored) ? try Self.note(target.layout.keyValues(of: values), target) : []
+      let note =
+        target.layout.hasPointers(stored) ? try target.duplicates.note(target.layout.keyValues(of: values)) : []
       try entries.append(ordinal: ordinal, key: key, row: stored, note: note)
       return key.withBytes { if let newKeys { newKeys.append(bytes: $0) } }
     }
@@ -213,8 +217,7 @@ final class BulkWriter {
       return try index.loadTerms(of: values, rowKey: rowKey, ordinal: ordinal, into: entries)
     }
     for entry in try index.entries(of: values, rowKey: rowKey) {
-      let hasExpressions = target.layout.keyPositions.count < target.keyTypes.count
-      let note = hasExpressions ? try Self.note(entry.uniqueValues ?? [], target) : []
+      let note = try target.duplicates.note(for: entry)
       try entries.append(ordinal: ordinal, key: entry.key, row: entry.value, note: note)
     }
   }
@@ -230,38 +233,9 @@ final class BulkWriter {
     return try context.largeValues.store(stored, in: layout)
   }
 
-  // MARK: - Duplicates
-
-  /// Encodes the values of a key, for an entry from which they cannot be decoded: each as a cell with its length, after a byte
-  /// that is 0 for null.
-  private static func note(_ values: [Datum], _ target: Target) throws -> [UInt8] {
-    var writer = ByteWriter()
-    for (value, type) in zip(values, target.keyTypes) {
-      var cell: [UInt8] = []
-      if !value.isNull { try RowCodec.append(value, as: type, to: &cell) }
-      writer.write(UInt8(value.isNull ? 0 : 1))
-      writer.writeSized(cell)
-    }
-    return writer.bytes
-  }
-
   private func describe(_ duplicate: EntrySender.Duplicate) throws -> Duplicate {
     let target = targets[duplicate.target]
-    let layout = target.layout
-    var values: [Datum] = []
-    if !duplicate.note.isEmpty {
-      try duplicate.note.withUnsafeBytes { bytes in
-        var reader = ByteReader(bytes)
-        for type in target.keyTypes {
-          let isPresent = try reader.read(UInt8.self) == 1
-          let cell = try reader.readSized(limit: bytes.count)
-          values.append(isPresent ? try RowCodec.value(cell, type) : .null)
-        }
-      }
-    } else if !layout.keyPositions.isEmpty {
-      let stored = try layout.decode(key: duplicate.key, row: duplicate.row)
-      values = layout.keyPositions.compactMap(layout.decoder.positions.firstIndex).map { stored[$0] }
-    }
-    return Duplicate(ordinal: duplicate.ordinal, index: layout.index, values: values)
+    return Duplicate(
+      ordinal: duplicate.ordinal, index: target.layout.index, values: try target.duplicates.values(of: duplicate))
   }
 }
