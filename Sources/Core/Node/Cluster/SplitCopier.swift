@@ -175,6 +175,9 @@ final class SplitCopier {
       guard wait(for: error, preparation) else { return releaseSpace(of: preparation) }
     }
     let copy = preparation.copy
+    for page in copy?.missingPagesAhead(lane.store) ?? [] {
+      pageLoader.load(page, for: .shard(preparation.parent.shard))
+    }
     if copy?.hasReadAll == true { preparation.failedAttempts = 0 }
     preparation.status = copy?.hasReadAll == true ? .ready : .copying(bytes: copy?.copiedBytes ?? 0)
   }
@@ -189,8 +192,15 @@ final class SplitCopier {
     spaceBudget.noteChange()
     // The commands of clients need the frames that are left until the checkpoint that is now due.
     let hasFrames = lane.store.statistics.dirtyPages <= lane.store.dirtyPagesMax
-    _ = try copy.step(lane.store, bytesMax: hasFrames ? lane.settings.limits.splitCopyStepBytes : 0)
+    _ = try copy.step(lane.store, bytesMax: hasFrames ? stepBytes(at: preparation.parent) : 0)
     return true
+  }
+
+  /// Only the leader slows down for its clients. A follower that fell behind it would block its own when it applies the split.
+  private func stepBytes(at parent: Replica) -> Int {
+    let fullBytes = lane.settings.limits.splitCopyStepBytes
+    guard parent.isLeader else { return fullBytes }
+    return lane.budget.backgroundStep(of: fullBytes, costing: .entries(bytes: fullBytes))
   }
 
   /// Requests what a step has lacked. Returns false if the disk stays full.

@@ -71,7 +71,7 @@ package final class SplitCopy {
   /// The fixed cost of a change in the backlog, in bytes.
   private static let changeCost = 256
   private static let prefetchedMax = 64
-  private static let leavesAhead = 32
+  private static let pagesAhead = 48
 
   package let child: ShardID
   /// The state key of the first departing row, or a prefix of it.
@@ -189,10 +189,21 @@ package final class SplitCopy {
   /// Returns the pages of the child that the next changes of the backlog lack, so that they can be read together.
   package func missingPages(_ store: Store) -> [PageMissing] {
     var pages: [PageMissing] = []
-    for case .entry(let key) in backlog[replayedCount...].prefix(Self.prefetchedMax) {
-      do throws(PageMissing) { _ = try entry(key, in: child, store) } catch { pages.append(error) }
+    for change in backlog[replayedCount...].prefix(Self.prefetchedMax) where pages.count < Self.prefetchedMax {
+      switch change {
+      case .entry(let key):
+        do throws(PageMissing) { _ = try entry(key, in: child, store) } catch { pages.append(error) }
+      case .range(let from, let to):
+        pages += withBytes(from, to) { store.missingPages(child, scanning: $0, to: $1, count: Self.pagesAhead) }
+      case .versions, .all: break
+      }
     }
     return pages
+  }
+
+  /// Returns the pages of the parent that the next few steps lack.
+  package func missingPagesAhead(_ store: Store) -> [PageMissing] {
+    withBytes(next, Self.end) { store.missingPages(parent.shard, scanning: $0, to: $1, count: Self.pagesAhead) }
   }
 
   private func replayBacklog(_ store: Store) throws(Stall) -> Bool {
@@ -303,10 +314,7 @@ package final class SplitCopy {
       }
       if bytes < bytesMax { position = Self.end }
     } catch {
-      guard bytes > 0 else {
-        Self.end.withBytes { cursor.noteReadAhead(after: error, forward: true, bound: $0, leavesMax: Self.leavesAhead) }
-        throw Stall(failure: .missing(error), shard: parent.shard)
-      }
+      guard bytes > 0 else { throw Stall(failure: .missing(error), shard: parent.shard) }
     }
     try append(copies, store)
     next = position
