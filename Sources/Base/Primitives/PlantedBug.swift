@@ -71,6 +71,8 @@
     case detachedTableServed = "detached-table-served"
     /// The totals of the rows that a split will move ignore the writes to rows that were already counted.
     case tallyIgnoresWrites = "tally-ignores-writes"
+    /// The counted parts that a shard inherits from a split ignore the writes before the next split.
+    case inheritedTallyIgnoresWrites = "inherited-tally-ignores-writes"
     /// The entries that are copied ahead of a split miss later changes.
     case splitCopyIgnoresWrites = "split-copy-ignores-writes"
     /// A shard's resolved timestamp ignores prepared transactions.

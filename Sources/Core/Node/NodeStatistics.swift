@@ -34,6 +34,8 @@ package struct NodeStatistics: Sendable {
   package var splitRowsRead: UInt64 = 0
   /// The same for old versions, changes and records.
   package var splitEntriesCopied: UInt64 = 0
+  /// The splits whose rows an earlier split or detach had counted.
+  package var splitsOfCountedParts: UInt64 = 0
   package var overloaded: UInt64 = 0
   /// How often a shard's writes started to wait for credit in its proposal window.
   package var writesThrottled: UInt64 = 0

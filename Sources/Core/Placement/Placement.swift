@@ -37,6 +37,8 @@ package struct PlacementSettings: Sendable {
   /// The row bytes and the requests per second at which a shard is split, or a colocated table is detached.
   package var splitBytes: UInt64 = 64 << 20
   package var splitLoad: UInt64 = 10_000
+  /// The shards of a large table grow beyond `splitBytes`, so that each node leads between this many and twice as many.
+  package var shardsPerNode: UInt64 = 4
   /// One in this many requests of a busy shard is sampled to find its split key. It is a power of two.
   package var loadSamplePeriod: UInt32 = 16
   /// The shard of an SQL database is divided only beyond this size, or when its lane has been saturated for this long. Without a
@@ -80,6 +82,14 @@ package struct PlacementSettings: Sendable {
     busyLoad = 1
     loadSamplePeriod = 1
     saturatedFor = .zero
+  }
+
+  /// Returns the size of the rows at which a shard of a table with `tableBytes` of rows is split. Clusters of under three nodes
+  /// count as three, so that they have shards for the nodes that join.
+  ///
+  /// For example, on three nodes the limit is 64 MiB for a table of up to 768 MiB, and 25 GB for one of 300 GB.
+  package func splitBytes(tableBytes: UInt64, nodes: Int) -> UInt64 {
+    max(splitBytes, tableBytes / (shardsPerNode * UInt64(max(nodes, 3))))
   }
 
   /// Returns the size of the rows at which the largest table is detached from the shard of an SQL database.
@@ -244,6 +254,8 @@ package struct ShardView: Equatable, Sendable {
   package var busyFor = Nanoseconds(.max)
   /// The split key that the leader proposes; empty if none.
   package var splitKey: [UInt8] = []
+  /// The size limit of the table's shards, if there is a split key. Nil stands for `PlacementSettings.splitBytes`.
+  package var splitBytes: UInt64?
   /// Whether colocated tables share the shard. `splitKey` then identifies a table to detach.
   package var isShared = false
   /// Whether those tables belong to an SQL database.

@@ -311,17 +311,20 @@ package struct Scheduler {
         : "the table has reached \(settings.splitBytes) bytes or \(settings.splitLoad) requests per second"
       return decide(i, .detach(shard.splitKey), reason)
     }
-    if !shard.splitKey.isEmpty {
-      let reason =
-        shard.bytes >= settings.splitBytes
-        ? "it has \(shard.bytes) bytes, the limit is \(settings.splitBytes)"
-        : "it gets \(shard.load) requests per second, the limit is \(settings.splitLoad)"
-      return decide(i, .split(at: shard.splitKey), reason)
-    }
+    if !shard.splitKey.isEmpty { return decide(i, .split(at: shard.splitKey), reasonToSplit(shard)) }
     let right = shards[i + 1]
     guard isCooledDown(i + 1), right.bytes <= settings.mergeBytes, shard.bytes + right.bytes <= settings.splitBytes / 2,
       min(shard.sinceJob, shard.sinceBusy, right.sinceJob, right.sinceBusy) >= settings.mergeAfter
     else { return }
     decide(i, .merge(right: right.id), "both shards are quiet and have \(shard.bytes + right.bytes) bytes together")
+  }
+
+  private func reasonToSplit(_ shard: ShardView) -> String {
+    let limit = shard.splitBytes ?? settings.splitBytes
+    if shard.bytes >= limit { return "it has \(shard.bytes) bytes, the limit is \(limit)" }
+    if shard.bytes >= settings.splitBytes, shard.load < settings.splitLoad {
+      return "it has \(shard.bytes) bytes in several parts that an earlier split or detach has counted"
+    }
+    return "it gets \(shard.load) requests per second, the limit is \(settings.splitLoad)"
   }
 }

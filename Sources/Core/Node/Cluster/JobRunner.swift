@@ -289,7 +289,8 @@ final class JobRunner {
       let table = lane.catalog.shard(job.shard)?.table
     else { return nil }
     let start = job.kind == .detach ? job.key : StateKey.rowPrefix(table) + job.key
-    return .tally(from: start, goal: bytes + Int64(lane.settings.limits.tallyStepBytes))
+    let partBytes = placementAdvisor.sizes.partBytes(of: job.detachedTable ?? table, in: job.shard)
+    return .tally(from: start, goal: bytes + Int64(lane.settings.limits.tallyStepBytes), partBytes: partBytes)
   }
 
   /// Returns the state of the tally if `reply` answers a tally command that the shard has accepted.

@@ -20,6 +20,7 @@ final class PlacementAdvisor {
   private let splitCopier: SplitCopier
   private let clients: ClientTracker
   private let groups: GroupPlacer
+  let sizes: ShardSizePolicy
 
   private(set) var leadingSince = Instant.zero
   private var silences = FlapDetector()
@@ -42,6 +43,7 @@ final class PlacementAdvisor {
     self.splitCopier = splitCopier
     self.clients = clients
     groups = GroupPlacer(lane: lane, replicaSet: replicaSet, router: router)
+    sizes = ShardSizePolicy(lane: lane, replicaSet: replicaSet)
   }
 
   /// Resets all state, because this node has become the leader of the system shard.
@@ -153,7 +155,7 @@ final class PlacementAdvisor {
     return job
   }
 
-  /// Returns the command to propose for `request`: the request itself, or a fence if it would be unsafe.
+  /// Returns the command to propose for `request`: the request itself, a smaller step of a tally, or a fence if it would be unsafe.
   func checked(_ request: SplitMergeCommand, _ replica: Replica) throws(Rejection) -> SplitMergeCommand {
     guard request.epoch == replica.machine.span.epoch else { return request }
     let (configuration, size) = (replica.raft.configuration, replicaSet.bytes(of: replica))
@@ -168,7 +170,15 @@ final class PlacementAdvisor {
       {
         return request
       }
-    case .tally: if canCopyRecords(of: replica) { return request }
+    case .tally(let start, let goal, let partBytes):
+      guard canCopyRecords(of: replica) else { break }
+      // The job asks for a full step, because only this lane knows whether it has active clients.
+      let fullBytes = lane.settings.limits.tallyStepBytes
+      let stepBytes = lane.budget.backgroundStep(of: fullBytes, costing: .entries(bytes: fullBytes))
+      let step = SplitMergeCommand.Step.tally(
+        from: start, goal: goal - Int64(fullBytes - stepBytes),
+        partBytes: lane.catalog.clusterVersion >= .fourth ? partBytes : nil)
+      return SplitMergeCommand(step, epoch: request.epoch)
     case .freeze: if size.rows + size.rest <= mergedBytesMax { return request }
     case .fence, .absorb: return request
     }
@@ -265,6 +275,7 @@ final class PlacementAdvisor {
     )
     if !report.splitKey.isEmpty, record.span.canSplit(at: report.splitKey), areStaying(view.voters) {
       view.splitKey = report.splitKey
+      view.splitBytes = sizes.splitBytes(of: record.table, shardBytes: report.bytes)
     }
     if table.description.isParent {
       view.isShared = true

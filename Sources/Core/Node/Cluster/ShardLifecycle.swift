@@ -309,6 +309,7 @@ final class ShardLifecycle {
     parent.place.remoteLoad /= 2
     lane.statistics.splitRowsRead += UInt64(cut.rowsRead)
     lane.statistics.splitEntriesCopied += UInt64(cut.entriesCopied)
+    if cut.usesInheritedTally { lane.statistics.splitsOfCountedParts += 1 }
     guard let child, let machine = parent.machine.makeChild(of: cut) else { return true }
     var record = child.record
     (record.totals, record.latestVersion, record.isPlaceholder) = (machine.totals, version, false)

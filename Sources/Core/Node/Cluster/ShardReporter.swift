@@ -2,6 +2,7 @@ import FSEncoding
 import FSPlacement
 import FSPrimitives
 import FSRaft
+import FSSchema
 import FSStore
 import FSTables
 
@@ -103,15 +104,23 @@ final class ShardReporter {
       report.splitKey = departing.map(StateKey.rowPrefix) ?? []
       return report
     }
-    var key =
-      bytes >= lane.settings.placement.splitBytes
-      ? middleKey(of: replica).flatMap { ShardSpan.splitKey(near: $0, of: table) } : nil
+    var key = splitKey(of: replica, in: table, bytes: bytes)
     if key == nil, report.load >= lane.settings.placement.splitLoad, let sample = replica.place.sample, sample.isFull {
       key = sample.splitKey
       report.hasHotKey = key == nil
     }
     if let key, replica.machine.span.canSplit(at: key) { report.splitKey = key }
     return report
+  }
+
+  /// Returns the key at which a shard should be split because of its size. The parts that an earlier split or detach has counted are
+  /// all separated, which reads no row.
+  private func splitKey(of replica: Replica, in table: Table, bytes: UInt64) -> [UInt8]? {
+    guard bytes >= lane.settings.placement.splitBytes else { return nil }
+    if let key = replica.machine.tally?.middleKey { return key }
+    let sizes = ShardSizePolicy(lane: lane, replicaSet: replicaSet)
+    guard bytes >= sizes.splitBytes(of: table.id, shardBytes: bytes) else { return nil }
+    return middleKey(of: replica).flatMap { ShardSpan.splitKey(near: $0, of: table) }
   }
 
   /// Returns the size by which a shard is split, or zero while a page is being loaded.

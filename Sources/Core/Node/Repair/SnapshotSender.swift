@@ -212,7 +212,7 @@ final class SnapshotSender {
       var offered = record
       offered.hardState = HardState()
       // Another lane gets the record as a value, and must get no more than a checkpoint stores.
-      if offered.tally?.isStorable == false { offered.tally = nil }
+      offered.tally = record.tally?.storable
       var next = OutgoingSnapshot(id: lane.boot << 24 | replica.sending.count, record: offered, tree: tree)
       if let previous = replica.sending.outgoing {
         continueTransfer(previous, with: &next)

@@ -291,9 +291,13 @@ final class Applier {
     case .transaction:
       lane.statistics.commandsApplied += 1
       work += .transactionCommand
-    case .advanced, .expired, .recordsExpired, .tableRemoved, .jobSet, .jobRejected, .splitMergeApplied, .splitPending,
+    case .advanced, .expired, .recordsExpired, .tableRemoved, .jobSet, .jobRejected, .splitPending,
       .partStaged, .definitionPending, .laneLeaseApplied:
       lane.statistics.internalCommandsApplied += 1
+    case .splitMergeApplied:
+      lane.statistics.internalCommandsApplied += 1
+      work += .entries(bytes: replica.machine.talliedBytes)
+      for page in replica.machine.missingPagesAheadOfTally(store) { pageLoader.load(page, for: .shard(replica.shard)) }
     case .purged:
       lane.statistics.internalCommandsApplied += 1
       work += .purgeCommand

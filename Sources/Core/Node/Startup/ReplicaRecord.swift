@@ -17,7 +17,8 @@ import FSTables
 ///        126     4  length of the configuration, then the configuration
 ///          …     2  flags: 1 closed (its table was dropped); 2 divergent; 4 has a promise;
 ///                        8 has had idempotency keys; 16 placeholder; 32 has a span; 64 has transaction entries;
-///                        128 has had table definitions; 256 has had a change index; 512 has a tally
+///                        128 has had table definitions; 256 has had a change index; 512 has a tally;
+///                        1024 the tally has parts
 ///          …     8  term of the hard state
 ///          …     1  1 if a vote was cast; then node u32, incarnation u64
 ///          …    16  a promise: index, term (see `HardState`)
@@ -44,7 +45,7 @@ package struct ReplicaRecord: Equatable, Sendable {
   /// Whether this node has no rows of the shard (Placeholder.swift).
   package var isPlaceholder = false
   package var span = ShardSpan()
-  /// A tally that is not storable is left out of the encoding.
+  /// Only `SplitTally.storable` is encoded.
   package var tally: SplitTally?
   package var hardState: HardState
 
@@ -65,10 +66,10 @@ package struct ReplicaRecord: Equatable, Sendable {
     let hasKeys = totals.idempotency != IdempotencyTotals()
     let hasTransactions = totals.transactions != TransactionTotals()
     let (hasTables, hasChanges) = (totals.tables != TableTotals(), totals.changes != ChangeTotals())
-    let storedTally = tally?.isStorable == true ? tally : nil
+    let storedTally = tally?.storable
     let flags = [
       isClosed, isDivergent, hardState.promised != nil, hasKeys, isPlaceholder, !span.isPristine, hasTransactions,
-      hasTables, hasChanges, storedTally != nil,
+      hasTables, hasChanges, storedTally != nil, storedTally?.hasParts == true,
     ]
     writer.write(flags.reversed().reduce(UInt16(0)) { $0 << 1 | ($1 ? 1 : 0) })
     writer.write(hardState.term.rawValue)
@@ -128,7 +129,7 @@ package struct ReplicaRecord: Equatable, Sendable {
     let count: UInt32 = try reader.read()
     configuration = try Configuration(decoding: [UInt8](try reader.readBytes(Int(count))))
     let flags: UInt16 = try reader.read()
-    guard flags < 1024 else { throw .invalid("unknown flags in shard record") }
+    guard flags < 2048, flags & 1024 == 0 || flags & 512 != 0 else { throw .invalid("unknown flags in shard record") }
     (isClosed, isDivergent, isPlaceholder) = (flags & 1 != 0, flags & 2 != 0, flags & 16 != 0)
     let term = try ReplicaRecord.term(&reader)
     let voted = try reader.readFlag()
@@ -158,7 +159,7 @@ package struct ReplicaRecord: Equatable, Sendable {
       totals.changes = try ChangeTotals(from: &reader)
       guard totals.changes != ChangeTotals() else { throw .invalid("invalid totals of a change index") }
     }
-    if flags & 512 != 0 { tally = try SplitTally(from: &reader) }
+    if flags & 512 != 0 { tally = try SplitTally(from: &reader, hasParts: flags & 1024 != 0) }
     guard flags & 8 != 0 else { return }
     (totals.idempotency.clock, totals.idempotency.bytes) = (try reader.read(), try reader.read())
     guard totals.idempotency != IdempotencyTotals(), totals.idempotency.clock < 1 << 63 else {

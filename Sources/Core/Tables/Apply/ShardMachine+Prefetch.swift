@@ -22,6 +22,9 @@ extension ShardMachine {
         guard RunPrefetch.concerns(reader) else { return missingPages(ofCommit: reader, store, limit) }
         return RunPrefetch.missingPages(for: reader, in: ShardView(state: state, store: store), limit: limit)
       }
+      if kind == CommandKind.splitOrMerge.rawValue {
+        return SpanPrefetch.missingPages(for: reader, in: ShardView(state: state, store: store), limit: limit)
+      }
       var count: UInt16 = 1
       if kind == CommandKind.batch.rawValue { count = try reader.read() }
       guard kind == CommandKind.batch.rawValue || kind == CommandKind.operation.rawValue else { return [] }

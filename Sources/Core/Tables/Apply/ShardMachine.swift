@@ -32,7 +32,7 @@ import FSStore
   @inlinable package var catalog: Catalog { state.catalog }
   @inlinable package var totals: ShardTotals { state.totals }
   package var span: ShardSpan { state.span }
-  /// Non-nil while a split or a detach is being prepared.
+  /// Non-nil while a split or a detach is being prepared, and while the shard has counted parts from an earlier one.
   package var tally: SplitTally? { state.tally }
   /// A cheap form of `span.epoch`.
   package var spanEpoch: UInt64 { state.span.epoch }
@@ -50,6 +50,8 @@ import FSStore
   }
   /// The searches for old versions, or nil if no read has needed one lately.
   package var versionSearches: VersionSearches? { state.searches }
+  /// The bytes of rows that the last `SplitMergeCommand` has read. Valid until any machine of the lane applies another.
+  package var talliedBytes: Int { buffers.talliedBytes }
   /// Non-nil while parts of the tree may be ahead of the commands being applied.
   package var replay: Replay? {
     get { state.replay }
@@ -185,8 +187,10 @@ import FSStore
 
   // MARK: Splits
 
-  /// Whether the shard is counting the rows from this state key on.
-  package func isPreparingSplit(from start: [UInt8]) -> Bool { !state.isReplaying && state.tally?.from == start }
+  /// Whether the shard is counting the rows from this state key on, or has counted them.
+  package func isPreparingSplit(from start: [UInt8]) -> Bool {
+    !state.isReplaying && state.tally?.covers(start) == true
+  }
 
   /// Starts the copy for the split or detach of the rows from `start` on. The tree of `child` must be empty. The copy follows
   /// later commands only if the shard `isPreparingSplit`.
@@ -198,6 +202,11 @@ import FSStore
 
   package func endSplitCopy() { splitCopy = nil }
 
+  /// Returns the missing pages that the next few tally commands will need. They are known before those commands arrive.
+  package func missingPagesAheadOfTally(_ store: Store) -> [PageMissing] {
+    state.tally?.missingPagesAhead(in: ShardView(state: state, store: store)) ?? []
+  }
+
   /// Returns the splitter for a command to which `apply` replied `.splitPending`.
   package func splitter(for command: UnsafeRawBufferPointer) -> ShardSplitter { ShardSplitter(command, of: state) }
 
@@ -206,7 +215,7 @@ import FSStore
   package func step(_ splitter: ShardSplitter, store: Store) throws(PrepareFailure) -> Bool {
     guard let rest = try splitter.step(store) else { return false }
     state.span = rest.span
-    state.tally = nil
+    state.tally = rest.tally
     splitCopy = nil
     state.totals = rest.totals
     state.changes += 1
@@ -225,7 +234,8 @@ import FSStore
   /// were discarded.
   package func makeChild(of splitter: ShardSplitter) -> ShardMachine? {
     guard let child = splitter.filledChild else { return nil }
-    let machine = ShardMachine(child.table, shard: splitter.child, totals: child.totals, span: child.span, beside: self)
+    let machine = ShardMachine(
+      child.table, shard: splitter.child, totals: child.totals, span: child.span, tally: child.tally, beside: self)
     machine.state.fences[child.table.id] = child.fence
     return machine
   }
@@ -278,7 +288,7 @@ import FSStore
       }
     case .expire: return try IdempotentWrites(area: area).expire(&reader)
     case .job: return try JobCommands(area: area).setJob(&reader, version)
-    case .splitOrMerge: return try SpanCommands(area: area).splitOrMerge(&reader) { state.tally = $0 }
+    case .splitOrMerge: return try splitOrMerge(&reader, area)
     case .close: return try TableCommands(area: area).close(reader)
     case .hold: return PinCommands(area: area).hold(&reader, version)
     case .revoke: return try MembershipCommands(area: area).revoke(&reader, version)
@@ -301,6 +311,14 @@ import FSStore
     case .replicaRule: return try ReplicaRuleCommands(area: area).replicaRule(&reader, version)
     case .markTime: return try ChangeCapture(area: area).markTime(&reader, version)
     case .link: return try LinkCommands(area: area).link(&reader, version)
+    }
+  }
+
+  private func splitOrMerge(_ reader: inout ByteReader, _ area: StagingArea) throws(PrepareFailure) -> CommandResult {
+    buffers.talliedBytes = 0
+    return try SpanCommands(area: area).splitOrMerge(&reader) { tally, bytesRead in
+      state.tally = tally
+      buffers.talliedBytes = bytesRead
     }
   }
 
@@ -373,7 +391,8 @@ import FSStore
   @exclusivity(unchecked) fileprivate(set) var changes: UInt64 = 0
   /// Non-nil while parts of the tree may be ahead of the commands being applied.
   @exclusivity(unchecked) fileprivate(set) var replay: Replay?
-  /// Non-nil from the first tally command of an epoch to the end of that epoch. Every change of a row must then be staged.
+  /// Non-nil from the first tally command of an epoch to the end of that epoch, or from a split that has left several parts. Every
+  /// change of a row must then be staged.
   @exclusivity(unchecked) fileprivate(set) var tally: SplitTally?
   /// The last result of `TransactionLookup.mayHaveObstacles`. It is only a cache, and not a part of the replicated state.
   @exclusivity(unchecked) var obstacles: (stateHash: UInt64, mayExist: Bool)?

@@ -289,6 +289,8 @@ struct Staging {
 /// after freeing it.
 final class StagingBuffers {
   @exclusivity(unchecked) var staging = Staging()
+  /// See `ShardMachine.talliedBytes`.
+  @exclusivity(unchecked) var talliedBytes = 0
 }
 
 /// A row version that is being moved into the MVCC history.

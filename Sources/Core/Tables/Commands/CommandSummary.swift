@@ -68,7 +68,7 @@ package struct CommandSummary: Equatable, Sendable {
     switch command.step {
     case .freeze, .absorb: Self(.merge)
     case .detach(let table, _): Self(.split, table: table)
-    case .tally(let start, _): Self(.split, table: table(of: start))
+    case .tally(let start, _, _): Self(.split, table: table(of: start))
     default: Self(.split)
     }
   }

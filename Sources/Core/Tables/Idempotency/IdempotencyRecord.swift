@@ -75,6 +75,13 @@ extension TreeEntry {
   /// The expiry time of a record or a staged batch part. Both values begin with `until` and `version`.
   var until: UInt64 { value.withBytes { $0.littleEndian(0) } }
 
+  /// Returns this record with the time that it has left on one shard's clock, for a shard with another. Nil if it is malformed.
+  func movingRecord(from oldClock: UInt64, to newClock: UInt64) -> TreeEntry? {
+    guard var record = value.withBytes({ IdempotencyRecord($0) }) else { return nil }
+    record.until = newClock + min(max(record.until, oldClock) - oldClock, UInt64(UInt32.max))
+    return TreeEntry(key: key, value: record.encoded)
+  }
+
   var expiryKey: [UInt8] {
     var key = [IdempotencyRecord.expiryKind]
     key.appendBigEndian(until)

@@ -80,11 +80,11 @@ struct IdempotentWrites {
       if PlantedBug.mergeForgetsKeys.isPlanted { return }
     #endif
     let old = try record(entry.key)
-    guard var new = entry.value.withBytes({ IdempotencyRecord($0) }),
-      old.map({ ($0.record.sequence, $0.record.version) < (new.sequence, new.version) }) ?? true
+    guard let new = entry.value.withBytes({ IdempotencyRecord($0) }),
+      old.map({ ($0.record.sequence, $0.record.version) < (new.sequence, new.version) }) ?? true,
+      let moved = entry.movingRecord(from: clock, to: area.totals.idempotency.clock)
     else { return }
-    new.until = area.totals.idempotency.clock + min(max(new.until, clock) - clock, UInt64(UInt32.max))
-    try rememberUntilExpired(TreeEntry(key: entry.key, value: new.encoded), inPlaceOf: old?.entry)
+    try rememberUntilExpired(moved, inPlaceOf: old?.entry)
   }
 
   /// Advances the idempotency clock and removes a bounded number of expired records.

@@ -15,6 +15,8 @@ package final class ShardSplitter {
     let totals: ShardTotals
     /// The table that has left a shared shard.
     let detachedTable: TableID?
+    /// The counted parts that stay, if there are several.
+    let tally: SplitTally?
   }
 
   private static let stepBytes = 512 << 10
@@ -46,13 +48,14 @@ package final class ShardSplitter {
     default: preconditionFailure("ShardSplitter requires a split or detach command")
     }
     self.parent = parent
-    let start = range.from
-    tally = parent.tally.flatMap { $0.from == start ? $0 : nil } ?? SplitTally(from: start)
+    tally = SplitTally.covering(range.from, kept: parent.tally)
   }
 
   /// The state key of the first departing row, or a prefix of it.
   package var from: [UInt8] { range.from }
   package var fillsChild: Bool { copy != nil }
+  /// Whether an earlier split or detach has counted the departing rows.
+  package var usesInheritedTally: Bool { tally.from != range.from }
 
   /// Does a bounded amount of work and returns nil until the rows have left the parent's tree. Throws like
   /// `ShardMachine.apply`, in which case the caller retries.
@@ -63,7 +66,8 @@ package final class ShardSplitter {
   }
 
   /// The child's initial state, available once the split has filled its tree.
-  private(set) var filledChild: (table: Table, totals: ShardTotals, span: ShardSpan, fence: TableFence)?
+  private(set) var filledChild:
+    (table: Table, totals: ShardTotals, span: ShardSpan, fence: TableFence, tally: SplitTally?)?
 
   /// Returns true once the tally is complete.
   private func countRows(_ store: Store) throws(PrepareFailure) -> Bool {
@@ -96,29 +100,30 @@ package final class ShardSplitter {
 
   private func cut(_ store: Store) throws(PrepareFailure) -> Remainder {
     let definition = try definition(store)
+    let (rows, parentTally, childTally) = tally.divided(at: range.from)
     try withBytes(range.from, range.to) { (from, to) throws(PrepareFailure) in
       try withBytes(definition?.key ?? [], definition?.value ?? []) { (key, value) throws(PrepareFailure) in
-        try move(from, to, definition: definition == nil ? nil : (key, value), store)
+        try move(from, to, rows, definition: definition == nil ? nil : (key, value), store)
       }
     }
-    let rows = tally.totals
     let copied = copy?.totals ?? SplitCopy.Totals()
     var (left, right) = (parent.totals, parent.totals)
     (left.rows, left.stateHash) = (left.rows - rows.count, left.stateHash &- rows.hash)
     (right.rows, right.stateHash) = (rows.count, rows.hash &+ copied.hash &+ (definition?.hash ?? 0))
     (right.transactions, right.tables) = (copied.transactions, TableTotals(entries: definition == nil ? 0 : 1))
     right.changes.bytes = copied.changeBytes
-    if fillsChild { filledChild = (table, right, spans.right, parent.fences[table.id]) }
+    if fillsChild { filledChild = (table, right, spans.right, parent.fences[table.id], childTally) }
     if parent.isShared, let definition {
       (left.stateHash, left.tables.entries) = (left.stateHash &- definition.hash, left.tables.entries - 1)
       left.tables.lastChild = child
     }
-    return Remainder(span: spans.left, totals: left, detachedTable: parent.isShared ? table.id : nil)
+    return Remainder(
+      span: spans.left, totals: left, detachedTable: parent.isShared ? table.id : nil, tally: parentTally)
   }
 
   /// Moves or discards the rows in one batch with the table's definition, of which a split leaves a copy behind.
   private func move(
-    _ from: UnsafeRawBufferPointer, _ to: UnsafeRawBufferPointer,
+    _ from: UnsafeRawBufferPointer, _ to: UnsafeRawBufferPointer, _ rows: SplitTally.Totals,
     definition: (key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer)?, _ store: Store
   ) throws(PrepareFailure) {
     if let (key, value) = definition {
@@ -128,7 +133,6 @@ package final class ShardSplitter {
         try store.prepareWrite(shard, key, valueCount: value.count, forDelete: true)
       }
     }
-    let rows = tally.totals
     if rows.count > 0, fillsChild {
       try store.prepareMoveRange(parent.shard, from: from, to: to, into: child)
       store.moveRange(parent.shard, from: from, to: to, into: child, rows: rows.count, bytes: rows.bytes)

@@ -18,8 +18,10 @@ struct SpanCommands {
   private var changeIndex: ChangeCapture { ChangeCapture(area: area) }
   private var transactionEntries: TransactionEntryWriter { TransactionEntryWriter(area: area) }
 
-  /// `saveTally` receives the progress of a tally command at once, so that it is kept if a page is missing.
-  func splitOrMerge(_ reader: inout ByteReader, saveTally: (SplitTally) -> Void) throws(PrepareFailure) -> CommandResult
+  /// `saveTally` receives the result of a tally command and the bytes that it has read. It is called at once, so that the progress
+  /// is kept if a page is missing.
+  func splitOrMerge(_ reader: inout ByteReader, saveTally: (SplitTally, Int) -> Void) throws(PrepareFailure)
+    -> CommandResult
   {
     guard !area.catalog.isSystemCatalog, let request = try? SplitMergeCommand(from: &reader), reader.isAtEnd else {
       return .malformed
@@ -37,9 +39,9 @@ struct SpanCommands {
     case .split where try isSealed(table.id), .freeze where try isSealed(table.id): break
     case .detach(let id, _):
       if area.state.hosts(id) { return try sharedTables.hasTransactions(on: id) ? .transactionsPending : .splitPending }
-    case .tally(let start, let goal):
+    case .tally(let start, let goal, let partBytes):
       guard canDivide(at: start, table) else { break }
-      try tally(from: start, until: goal, saveTally)
+      try tally(from: start, until: goal, partBytes: partBytes, saveTally)
       return .splitMergeApplied
     case _ where area.state.isShared, .fence: break
     case .split(let key, _):
@@ -68,11 +70,15 @@ struct SpanCommands {
     return area.state.isShared ? key.isEmpty && area.state.hosts(id) : id == table.id && area.span.canSplit(at: key)
   }
 
-  private func tally(from start: [UInt8], until goal: Int64, _ save: (SplitTally) -> Void) throws(PrepareFailure) {
+  private func tally(from start: [UInt8], until goal: Int64, partBytes: UInt64?, _ save: (SplitTally, Int) -> Void)
+    throws(PrepareFailure)
+  {
     // Parts of a salvaged tree are ahead of the log.
     guard !area.state.isReplaying else { return }
-    var tally = area.state.tally.flatMap { $0.from == start ? $0 : nil } ?? SplitTally(from: start)
-    defer { save(tally) }
+    var tally = SplitTally.covering(start, kept: area.state.tally)
+    tally.use(partBytes: partBytes)
+    let before = tally.progress
+    defer { save(tally, Int(tally.progress - before)) }
     do throws(PageMissing) { try tally.read(until: goal, in: area.applied) } catch { throw .missing(error) }
   }
 

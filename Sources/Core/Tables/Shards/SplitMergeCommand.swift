@@ -6,7 +6,7 @@ import FSSchema
 /// delivery are safe.
 ///
 ///     epoch 8 | step 1 | for a split: shard 8, sized key | for a merge chunk: sized bytes
-///         | for a detach: shard 8, table 4 | for a tally: goal 8, sized state key
+///         | for a detach: shard 8, table 4 | for a tally: goal 8, sized state key, and with parts their size 8
 package struct SplitMergeCommand: Equatable, Sendable {
   package enum Step: Equatable, Sendable {
     /// Increments the epoch, which invalidates every command planned for the old one.
@@ -19,7 +19,8 @@ package struct SplitMergeCommand: Equatable, Sendable {
     /// Absorbs a `MergeChunk` from the right neighbour.
     case absorb([UInt8])
     /// Prepares the split or detach of the rows from this state key on, until `SplitTally.progress` reaches `goal`.
-    case tally(from: [UInt8], goal: Int64)
+    /// `partBytes` needs cluster version 4, and makes the tally keep `TallyParts` of that size.
+    case tally(from: [UInt8], goal: Int64, partBytes: UInt64? = nil)
   }
 
   package var epoch: UInt64
@@ -53,10 +54,11 @@ package struct SplitMergeCommand: Equatable, Sendable {
       writer.write(UInt8(5))
       writer.write(child.rawValue)
       writer.write(table.rawValue)
-    case .tally(let start, let goal):
-      writer.write(UInt8(6))
+    case .tally(let start, let goal, let partBytes):
+      writer.write(UInt8(partBytes == nil ? 6 : 7))
       writer.write(UInt64(bitPattern: goal))
       writer.writeSized(start)
+      if let partBytes { writer.write(partBytes) }
     }
   }
 
@@ -75,6 +77,10 @@ package struct SplitMergeCommand: Equatable, Sendable {
     case 6:
       let goal = try SplitTally.readProgress(&reader)
       step = .tally(from: try SplitTally.readStart(&reader), goal: goal)
+    case 7:
+      let goal = try SplitTally.readProgress(&reader)
+      let start = try SplitTally.readStart(&reader)
+      step = .tally(from: start, goal: goal, partBytes: try TallyParts.readPartBytes(&reader))
     default: throw .invalid("an unknown split or merge step")
     }
   }

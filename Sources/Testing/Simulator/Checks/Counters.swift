@@ -38,6 +38,7 @@ enum InterestingState: Int, CaseIterable {
   case tableDetached, replicaCountChanged, leaderFollowedClients
   case movedBetweenLanes, laneDeleted, sessionChangedLane, diskLoanRefused
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
+  case countedPartsSplit
   case logDiscarded, payloadRelayed
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
@@ -90,7 +91,7 @@ enum InterestingState: Int, CaseIterable {
   /// States that only seeds with placement reach.
   static let ofPlacement: [InterestingState] = [
     .shardSplit, .shardsMerged, .splitOrMergeAborted, .staleRoute, .splitMissed, .batchStaged, .tableDetached,
-    .replicaCountChanged, .leaderFollowedClients,
+    .replicaCountChanged, .leaderFollowedClients, .countedPartsSplit,
   ]
 
   var name: String {
@@ -162,6 +163,7 @@ enum InterestingState: Int, CaseIterable {
     case .electionTimeoutChanged: "election timeout changed"
     case .longLeaseChecked: "lease beyond the standard timeout checked"
     case .shardSplit: "shard split"
+    case .countedPartsSplit: "shard split between counted parts"
     case .tableDetached: "table detached"
     case .shardsMerged: "shards merged"
     case .shardMoved: "replicas moved"

@@ -211,6 +211,7 @@ extension Simulation {
     guard let statistics = machine.node?.statistics else { return }
     counters.pageMisses += statistics.pageMisses
     counters.states[InterestingState.staleRoute.rawValue] += statistics.staleRoutes
+    counters.states[InterestingState.countedPartsSplit.rawValue] += statistics.splitsOfCountedParts
     counters.states[InterestingState.heldBack.rawValue] += statistics.writesThrottled
     counters.states[InterestingState.batchStaged.rawValue] += statistics.batchesStaged
     counters.states[InterestingState.twoPhaseCommit.rawValue] += statistics.twoPhaseCommits

@@ -109,7 +109,7 @@ import Testing
     expected[expected.count - 10] = 2
     var stored: [UInt8] = start + [6, 0x20, 0, 0, 0, 101, 7]
     for number: UInt8 in 1...4 { stored += [number, 0, 0, 0, 0, 0, 0, 0] }
-    record.tally = try decode(stored) { (reader) throws(DecodeError) in try SplitTally(from: &reader) }
+    record.tally = try decode(stored) { (reader) throws(DecodeError) in try SplitTally(from: &reader, hasParts: false) }
     expected += stored
     #expect(try record.encoded() == expected && ReplicaRecord(decoding: expected) == record)
   }
