@@ -256,6 +256,8 @@ extension Node {
   package var totals: ShardTotals { lane.system.machine.totals }
   /// The number and size of the old row versions, and the size of the change indexes, in all replicas on this node.
   package var retained: (versions: UInt64, versionBytes: UInt64, changeBytes: UInt64) { replicaSet.retained }
+  /// The size of the writes and locks that transactions have stored in the replicas on this node, and that are not resolved yet.
+  package var intentBytes: UInt64 { replicaSet.intentBytes }
   package var pinnedSnapshotCount: Int { lane.catalog.pins.count }
 
   /// The names of the user tables, as of this node's applied state.

@@ -293,6 +293,9 @@ final class ReplicaSet {
     return sums
   }
 
+  /// The size of the intents and stored locks in all replicas.
+  var intentBytes: UInt64 { replicas.reduce(0) { $0 + $1.machine.totals.transactions.pendingBytes } }
+
   /// Returns whether the followers of a shard serve linearizable reads at all (Docs/Decisions/0196).
   func offersReads(_ replica: Replica) -> Bool {
     lane.catalog.clusterVersion >= .third && replica !== lane.system && !lane.isFenced

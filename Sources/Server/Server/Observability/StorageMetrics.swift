@@ -51,6 +51,8 @@ struct StorageMetrics {
     let retained = node.retained
     page.gauge("history_versions", "Old row versions retained in the MVCC history.", retained.versions)
     page.gauge("history_bytes", "Bytes of keys and values in the MVCC history.", retained.versionBytes)
+    page.gauge(
+      "intent_bytes", "Bytes of stored writes and locks of transactions that are not resolved yet.", node.intentBytes)
     page.gauge("retained_change_bytes", "Bytes of changes retained for change feeds.", retained.changeBytes)
     page.gauge("snapshots_pinned", "Snapshots pinned by clients.", UInt64(node.pinnedSnapshotCount), across: .first)
     page.counter("pages_read_total", "Pages read from the page file.", pageFile.pagesRead)
