@@ -18,10 +18,18 @@ struct ChangeReader {
     case .here(let span): local.span = span
     case .failed(let reply): return reply
     }
+    // The changes of a feed have to keep up with the writes, but its first scan is background work.
+    let isScan = if case .scan = request.action { true } else { false }
+    if isScan {
+      local.entriesMax = lane.budget.backgroundStep(of: request.entriesMax, costing: .rows(request.entriesMax) / 2)
+      local.bytesMax = lane.budget.backgroundStep(of: request.bytesMax, costing: .entries(bytes: request.bytesMax))
+    }
     switch try replica.machine.read(local, store: lane.store) {
     case .response(var response):
       if replica === lane.system { response.catalogVersion = replica.latestVersion }
-      return Reply(outcome: .result, body: response.encoded)
+      let body = response.encoded
+      if isScan { lane.budget.spend(.entries(bytes: body.count)) }
+      return Reply(outcome: .result, body: body)
     case .blocked: return .staleRoute
     case .tooOld: return Reply(tooOld(request, at: replica))
     }

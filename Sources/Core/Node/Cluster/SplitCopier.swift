@@ -166,6 +166,10 @@ final class SplitCopier {
       preparation.dueAt = lane.now + Self.stepInterval
       return
     }
+    guard isUrgent(at: preparation.parent) || lane.budget.admits(.splitCopy) else {
+      preparation.dueAt = lane.now
+      return
+    }
     preparation.awaitedPage = nil
     guard hasSpace(for: preparation) else { return releaseSpace(of: preparation) }
     do throws(SplitCopy.Stall) {
@@ -192,8 +196,15 @@ final class SplitCopier {
     spaceBudget.noteChange()
     // The commands of clients need the frames that are left until the checkpoint that is now due.
     let hasFrames = lane.store.statistics.dirtyPages <= lane.store.dirtyPagesMax
+    let bytesBefore = copy.copiedBytes
+    defer { lane.budget.spendInBackground(.entries(bytes: max(0, Int(copy.copiedBytes) - Int(bytesBefore)))) }
     _ = try copy.step(lane.store, bytesMax: hasFrames ? stepBytes(at: preparation.parent) : 0)
     return true
+  }
+
+  /// Returns whether the shard's commands would soon have to wait for the copy. See also `stepBytes`.
+  private func isUrgent(at parent: Replica) -> Bool {
+    !parent.isLeader || parent.machine.splitCopy?.backlogCount ?? 0 > lane.settings.limits.splitCopyBacklogMax / 4
   }
 
   /// Only the leader slows down for its clients. A follower that fell behind it would block its own when it applies the split.

@@ -168,11 +168,11 @@ final class DirectReads {
     guard !lane.budget.defers(request) else { return nil }
     guard let replica = request.key.withBytes({ leader(of: $0, at: request.readTimestamp) }) else {
       guard !copies.isEmpty, let response = copies.response(to: request) else { return nil }
-      lane.budget.spend(rows: response.rowCount(for: request))
+      lane.budget.spend(on: response, to: request)
       return response
     }
     guard let response = try? lane.hooks.read(replica, request) else { return nil }
-    lane.budget.spend(rows: response.rowCount(for: request))
+    lane.budget.spend(on: response, to: request)
     switch response {
     case .blocked, .wrongShard: return nil
     default:

@@ -25,6 +25,7 @@ struct PartialRead {
 final class ReadPath {
   private let lane: Lane
   private let store: Store
+  private let budget: TurnBudget
   private let system: Replica
   private let replicaSet: ReplicaSet
   private let pageLoader: PageLoader
@@ -45,6 +46,7 @@ final class ReadPath {
   ) {
     self.lane = lane
     store = lane.store
+    budget = lane.budget
     system = lane.system
     self.replicaSet = replicaSet
     self.pageLoader = pageLoader
@@ -58,11 +60,11 @@ final class ReadPath {
 
   var changeReader: ChangeReader { ChangeReader(lane: lane, replicaSet: replicaSet) }
 
-  /// Serves a read without entering it in the request table. Returns false if a page is missing, a staged batch is
+  /// Serves a read without entering it in the request table. Returns false if it waits for the budget, a page is missing, a staged batch is
   /// partly written, a transaction is in the way, the rows are in another shard, or the table is gone or fenced. A session
   /// may then have to serve it.
   private func serveNow(_ replica: Replica, _ request: PendingRequest) -> Bool {
-    guard !replica.apply.isInBatch else { return false }
+    guard !replica.apply.isInBatch, !budget.defers(read: request.operation, at: replica) else { return false }
     if mayHaveFences(replica), request.fenceRejection(by: replica.machine, lane.catalog) != nil { return false }
     var partial = PartialRead()
     do throws(PageMissing) {
@@ -180,7 +182,7 @@ final class ReadPath {
     if request.operation.isWrite { return lane.hooks.writeConfirmed(replica, handle, request) }
     if replica.apply.isInBatch { return waitForApply(replica, handle, through: replica.appliedIndex.next) }
     if needsTimestampCheck(replica, request) { return closeTimestamp(of: request, replica, handle) }
-    if case .shard(let read) = request.operation, lane.budget.defers(read) { return waitForTurn(handle) }
+    if budget.defers(read: request.operation, at: replica) { return waitForTurn(handle) }
     if mayHaveFences(replica), let reply = request.fenceRejection(by: replica.machine, lane.catalog) {
       return router.finish(handle, reply)
     }
@@ -225,7 +227,7 @@ final class ReadPath {
   private func continueSearch(of handle: RequestHandle, in shard: ShardID) {
     let stage = RequestStage.waitingForTurn(isReadable: true)
     router.setStage(stage, of: handle)
-    lane.tasks.soon { [self] in
+    lane.tasks.inBackground { [self] in
       guard router.requests[handle]?.stage == stage else { return }
       replicaSet.replica(shard)?.machine.versionSearches?.renewBudget()
       retry(handle)
@@ -315,7 +317,7 @@ final class ReadPath {
   @inline(never) private func perform(_ replica: Replica, _ request: ShardRequest) throws(PageMissing) -> Reply {
     if replicaSet.isUnrecoverable(replica) { return Reply(.unrecoverable(replica.shard)) }
     let response = try lane.hooks.read(replica, request)
-    lane.budget.spend(rows: response.rowCount(for: request))
+    lane.budget.spend(on: response, to: request)
     if case .rows = response, case .lock = request.action {
       return Reply(response, grantedIn: replica.locks?.lockTerm(of: request.transaction))
     }
@@ -367,6 +369,12 @@ final class ReadPath {
 
   private static let shortPageBytes = 64 << 10
 
+  private func streamPageBytes(for operation: Operation) -> Int {
+    let bytes = lane.settings.limits.streamPageBytes
+    return budget.isLarge(operation.readWork)
+      ? budget.backgroundStep(of: bytes, costing: .entries(bytes: bytes)) : bytes
+  }
+
   private func rejectOverBudget() -> Reply {
     lane.statistics.overloaded += 1
     return Reply(.overloaded)
@@ -384,7 +392,7 @@ final class ReadPath {
     let outcome = try reads.bytes.withBytes { raw throws(PageMissing) in
       try replica.machine.read(
         raw, latestVersion: latest, store: store, progress: &partial.progress,
-        bytesMax: min(budget, bytesMax, operation.isStreamed ? lane.settings.limits.streamPageBytes : .max),
+        bytesMax: min(budget, bytesMax, operation.isStreamed ? streamPageBytes(for: operation) : .max),
         rowBytesMax: bytesMax, into: &partial.body)
     }
     if case .overBudget = outcome { return bytesMax < budget ? .lookupTooLarge(for: bytesMax) : rejectOverBudget() }
@@ -400,6 +408,7 @@ final class ReadPath {
     case .row(let version): reply.etag = version
     case .rows(let cursor):
       activity.countLoad(replica, bytes: reply.body.count)
+      if lane.budget.isLarge(operation.readWork) { lane.budget.spend(.entries(bytes: reply.body.count)) }
       reply.cursor = cursor
       if case .snapshot(let version, _) = operation {
         reply.snapshot = version

@@ -350,8 +350,7 @@ final class SnapshotReceiver {
     replica.receiving.incoming?.payload = []
     do throws(InvalidSnapshotError) {
       while let offset = replica.receiving.incoming?.offset, offset < payload.count {
-        let isStored = try storeBatch(replica, payload, from: offset)
-        guard isStored else {
+        guard lane.budget.admits(.receivingSnapshots), try storeBatch(replica, payload, from: offset) else {
           replica.receiving.incoming?.payload = payload
           return
         }
@@ -374,6 +373,7 @@ final class SnapshotReceiver {
         }
         lane.store.append(replica.shard.incoming, rows)
         lane.store.endWrite()
+        lane.budget.spendInBackground(.entries(bytes: end - offset))
         replica.receiving.noteStored(rows, through: end)
         return true
       }

@@ -171,7 +171,8 @@ final class SnapshotSender {
   private func buildPatch(_ replica: Replica, _ receiver: inout SnapshotRecipient, _ outgoing: OutgoingSnapshot) -> Int
   {
     guard let builder = receiver.patch else { return 0 }
-    var budget = ScanBudget(bytesMax: lane.settings.limits.snapshotScanBytes)
+    var budget = ScanBudget(for: lane)
+    defer { lane.budget.spendInBackground(budget.work) }
     var sent = 0
     do throws(PageMissing) {
       if let patch = try builder.advance(to: outgoing.tree, from: outgoing.base?.tree, lane.store, &budget) {
@@ -362,6 +363,7 @@ final class SnapshotSender {
     for i in outgoing.receivers.indices {
       var receiver = outgoing.receivers[i]
       guard receiver.awaitsReply, !(receiver.page.map(pageLoader.isLoading) ?? false) else { continue }
+      guard isHurried(receiver, outgoing, of: replica) || lane.budget.admits(.sendingSnapshots) else { return }
       receiver.page = nil
       replica.sending.outgoing?.receivers[i].begun = []  // keep the buffer uniquely referenced
       let sent =
@@ -388,6 +390,11 @@ final class SnapshotSender {
       / Double(max(1, outgoing.tree.bytes))
   }
 
+  /// Returns whether a transfer must not wait for the rate limit or the turn's budget: commits wait for it, or it would never end.
+  private func isHurried(_ receiver: SnapshotRecipient, _ outgoing: OutgoingSnapshot, of replica: Replica) -> Bool {
+    replica.raft.needsSnapshotToCommit || isLate(receiver, outgoing, of: replica)
+  }
+
   private func rotateReceivers(_ replica: Replica, after i: Int) {
     guard let receiver = replica.sending.outgoing?.receivers.remove(at: i) else { return }
     replica.sending.outgoing?.receivers.append(receiver)
@@ -395,9 +402,14 @@ final class SnapshotSender {
 
   /// Collects entries until a payload is full or a page is missing. Returns the number of bytes sent.
   private func fillRows(_ replica: Replica, _ receiver: inout SnapshotRecipient, _ outgoing: OutgoingSnapshot) -> Int {
-    let isHurried = replica.raft.needsSnapshotToCommit || isLate(receiver, outgoing, of: replica)
-    let bytesMax = min(
-      receiver.wanted, lane.settings.limits.payloadBytes, isHurried ? .max : lane.settings.limits.snapshotPartBytes)
+    let limits = lane.settings.limits
+    let partBytes =
+      isHurried(receiver, outgoing, of: replica)
+      ? .max
+      : lane.budget.backgroundStep(of: limits.snapshotPartBytes, costing: .entries(bytes: limits.snapshotPartBytes))
+    let bytesMax = min(receiver.wanted, limits.payloadBytes, partBytes)
+    let bytesBefore = receiver.sentBytes
+    defer { lane.budget.spendInBackground(.entries(bytes: Int(receiver.sentBytes - bytesBefore))) }
     var writer = ByteWriter(continuing: receiver.begun)
     receiver.begun = []
     /// The position of the last key in `writer`.

@@ -156,9 +156,9 @@ final class ReplicaReader {
     guard let replica = replicaSet.replica(request.shard), replicaSet.canReadFollower(replica) else {
       return decline(handle)
     }
+    guard !lane.budget.defers(request.operation.readWork) else { return runInBackground(handle) }
     do throws(PageMissing) {
       if case .shard(let read) = request.operation {
-        guard !lane.budget.defers(read) else { return runInBackground(handle) }
         guard let response = try response(to: read, at: replica) else { return decline(handle) }
         lane.statistics.replicaTransactionReads += 1
         noteServed(request, at: replica)
@@ -179,7 +179,7 @@ final class ReplicaReader {
   private func response(to read: ShardRequest, at replica: Replica) throws(PageMissing) -> ShardResponse? {
     guard read.readTimestamp ?? .zero <= replica.latestTimestamp() else { return nil }
     let response = try lane.hooks.read(replica, read)
-    lane.budget.spend(rows: response.rowCount(for: read))
+    lane.budget.spend(on: response, to: read)
     switch response {
     case .blocked, .wrongShard, .tableDropped, .shardLost, .fenced: return nil
     // For the check of a cached result, a conflict only means that the query has to run.

@@ -209,9 +209,15 @@ final class Compactor {
       pass = pending
       return awaitCheckpoint()
     }
+    guard lane.budget.admits(.compaction) else {
+      pass = pending
+      dueAt = lane.now
+      return
+    }
     var current = pending
     dueAt = lane.now + Self.stepInterval
-    for _ in 0..<Self.leavesPerStep {
+    for _ in 0..<lane.budget.backgroundStep(of: Self.leavesPerStep, costing: .pages(Self.leavesPerStep)) {
+      lane.budget.spendInBackground(.pages(1))
       guard var tree = current.trees.popLast() else { return finish(current) }
       if let shard = tree.shard, replicaSet.replica(shard)?.lacksState != false { continue }
       do throws(PrepareFailure) { try lane.store.compactNextLeaf(&tree) } catch {

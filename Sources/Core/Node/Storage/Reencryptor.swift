@@ -182,7 +182,10 @@ final class Reencryptor {
     if store.hasManyDirtyPages || pass.pagesAtCheckpoint - store.oldPageCount >= settings.pagesPerCheckpoint {
       return awaitCheckpoint(&pass)
     }
-    for _ in 0..<Self.leavesPerStep where store.oldPageCount > 0 {
+    guard lane.budget.admits(.reencryption) else { return dueAt = lane.now }
+    let leaves = lane.budget.backgroundStep(of: Self.leavesPerStep, costing: .pages(Self.leavesPerStep))
+    for _ in 0..<leaves where store.oldPageCount > 0 {
+      lane.budget.spendInBackground(.pages(1))
       do throws(PrepareFailure) { guard try store.rewriteOldPages(&pass.walk) else { return } } catch {
         if case .missing(let page) = error { return load(page, &pass) }
         // The file is about to grow, or the store asks for a checkpoint itself.

@@ -81,7 +81,10 @@ final class SpaceManager {
   func reclaimPages() {
     guard lane.isOpen, store.mayHaveDiscarded else { return }
     if case .awaitsPage(let page) = reclaim, pageLoader.isLoading(page) { return }
+    // Writes may be waiting for these pages.
+    guard store.freeSpace.isTight || lane.budget.admits(.reclaiming) else { return }
     reclaim = .ready
+    lane.budget.spendInBackground(.freedPages(Self.reclaimPagesMax))
     do throws(PrepareFailure) { _ = try store.reclaim(pagesMax: Self.reclaimPagesMax) } catch {
       guard case .missing(let missing) = error else { return reclaim = .awaitsSpace }
       reclaim = .awaitsPage(missing.page)

@@ -208,8 +208,10 @@ final class ShardClient {
 
   // MARK: - Many keys
 
-  /// Divides items that are sorted by key into runs that the local catalog places in one shard, and that fit one request.
+  /// Divides items that are sorted by key into runs that the local catalog places in one shard, and that fit one request. While
+  /// clients are active, the runs are shorter than `countMax`, so that each request is a small step for its shard.
   func partition<Item>(_ items: [Item], countMax: Int, key: (Item) -> [UInt8], bytes: (Item) -> Int) -> [[Item]] {
+    let countMax = lane.budget.requestRows(of: countMax)
     var (runs, shard, size) = ([[Item]](), ShardID?.none, 0)
     // The table of the previous item, if it has only one shard.
     var wholeTable: TableID?

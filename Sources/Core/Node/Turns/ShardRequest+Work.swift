@@ -2,7 +2,7 @@ import FSTables
 
 extension ShardRequest {
   /// What a range counts as if the number of its rows is not known.
-  fileprivate static let rangeRows = 1_000
+  fileprivate static let rangeRows = 500
 
   /// The number of rows that the leader may have to handle for the request, apart from applying it.
   var rowCount: Int {
@@ -26,7 +26,7 @@ extension ShardRequest {
 }
 
 extension ShardResponse {
-  /// Returns about how many rows the shard has read for this response.
+  /// Returns about how many rows the shard has read for this response, counted as lookups of single rows.
   func rowCount(for request: ShardRequest) -> Int {
     switch (self, request.action) {
     case (.rows(let rows, _), _): rows.count
@@ -35,8 +35,9 @@ extension ShardResponse {
     case (.page(_, let covered), .checkRange(let range, _, _)),
       (.evaluated(_, let covered), .evaluate(let range, _, _, _)):
       covered == range ? 1 : ShardRequest.rangeRows
-    case (.page(let rows, _), _): rows.count
-    case (.pages(let pages, _), _): pages.reduce(pages.count) { $0 + $1.count }
+    // The rows of a range need no search each.
+    case (.page(let rows, _), _): rows.count / 2
+    case (.pages(let pages, _), _): pages.reduce(pages.count) { $0 + $1.count / 2 }
     case (.evaluatedPages(let results, _), _): results.count * ShardRequest.rangeRows
     default: 1
     }

@@ -1,7 +1,9 @@
 import FSAPI
 import FSTables
 
-// Which requests show that clients are active. Requests of the system's own work, and of administrators, do not.
+// MARK: - Activity
+
+// These requests show that clients are active. Those of the system's own work, and of administrators, do not.
 
 extension TurnBudget {
   /// The largest body of a batch or lookup, in bytes, and the most rows of a shard request, that are a sign of an interactive client.
@@ -50,6 +52,34 @@ extension TurnBudget {
   /// Notes that a session has read rows directly.
   func noteRead(rows: Int, of session: SessionID) {
     if rows >= TransactionLimits.keysMax { noteLargeRequest(of: ~session.rawValue) }
+  }
+}
+
+// MARK: - Large requests
+
+extension TurnBudget {
+  /// Returns whether a request for a shard that this lane leads has to wait for a later turn. A transaction that holds up another
+  /// request gets that request's priority.
+  @inline(__always) func defers(_ request: ShardRequest, at replica: Replica) -> Bool {
+    defers(request) && !(admitsAwaitedWork && replica.locks?.isAwaited(request.transaction) == true)
+  }
+
+  /// Returns `ShardRequest.effortPercent` for a request to evaluate a program.
+  func effortPercent(for request: ShardRequest) -> Int { backgroundStep(of: 100, costing: request.work) }
+
+  /// Charges a read of a transaction.
+  func spend(on response: ShardResponse, to request: ShardRequest) {
+    let work = Work.rows(response.rowCount(for: request))
+    if case .evaluate = request.action { spend(work * effortPercent(for: request) / 100) } else { spend(work) }
+  }
+
+  /// Like `defers(_:at:)`, for any read.
+  @inline(__always) func defers(read: Operation, at replica: Replica) -> Bool {
+    switch read {
+    case .get: false
+    case .shard(let request): defers(request, at: replica)
+    default: defers(read.readWork)
+    }
   }
 }
 

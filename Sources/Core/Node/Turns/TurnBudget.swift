@@ -5,9 +5,9 @@ import FSTables
 package enum BackgroundSource: UInt8, CaseIterable {
   /// The fibers of large SQL statements.
   case statements
-  /// The background tasks of `TaskQueue`, such as large requests and the copy for a split.
+  /// The background tasks of `TaskQueue`, such as large requests.
   case tasks
-  case sendingSnapshots, receivingSnapshots, reclaiming, compaction, reencryption
+  case sendingSnapshots, receivingSnapshots, splitCopy, reclaiming, compaction, reencryption
 }
 
 /// Divides the work of each turn between applying the log, clients and background work (Docs/Decisions/0278).
@@ -32,6 +32,9 @@ package final class TurnBudget {
     var applied = Work.zero
     /// The part of `applied` that was for large commands, or for catching up.
     var appliedInBulk = Work.zero
+    // A driver with a clock reports these, which include work that nothing counts.
+    var elapsed = Work.zero
+    var clientTime = Work.zero
   }
 
   /// The work of a whole turn.
@@ -49,6 +52,8 @@ package final class TurnBudget {
   /// The source that gets this turn's first step. No other is admitted before.
   @exclusivity(unchecked) private var favored: BackgroundSource?
   @exclusivity(unchecked) private var lastFavored = BackgroundSource.statements
+  /// The number of turns in a row in which the debt has kept the denied sources waiting.
+  @exclusivity(unchecked) private var turnsInDebt = 0
   /// `Turn.background` when the running step began. Nil outside `beginStep` and `endStep`.
   @exclusivity(unchecked) private var stepStart: Work?
 
@@ -56,6 +61,10 @@ package final class TurnBudget {
 
   /// Bounds the delay after a step that was far too large, or during which the thread was descheduled.
   private var debtMax: Work { limit * 2 }
+  /// Work that cannot wait may add to the debt as fast as it is repaid. A denied source is then admitted after this many turns.
+  private static let turnsInDebtMax = 24
+  /// A request is not made smaller than this, so that it still counts as large and its overhead stays low.
+  private static let requestRowsMin = 64
 
   init(limit: Work) {
     precondition(limit > .zero, "a turn can do some work")
@@ -98,8 +107,16 @@ package final class TurnBudget {
     turn.background += work
   }
 
-  /// Reports the time that the driver has measured since the turn began. What exceeds the counted work was done for clients.
-  package func noteElapsed(_ time: Nanoseconds) { turn.total = max(turn.total, min(Work(time), limit * 2)) }
+  /// Reports the time since the turn began, so that background work keeps its share of work that is not counted.
+  package func noteElapsed(_ time: Nanoseconds) { turn.elapsed = min(Work(time), limit * 2) }
+
+  /// Reports time in which the driver has served the input and the small statements of clients.
+  package func noteClientTime(_ time: Nanoseconds) { turn.clientTime += Work(time) }
+
+  /// Returns until when the driver may serve clients: to the end of the turn, but for at least half a turn.
+  package func clientDeadline(turnBeganAt: Instant, now: Instant) -> Instant {
+    max(turnBeganAt + limit.time, now + (limit / 2).time)
+  }
 
   // MARK: - Applying
 
@@ -121,14 +138,17 @@ package final class TurnBudget {
   /// The part of a turn that background work and applying share.
   private var share: Work { areClientsActive ? max(limit / 8, Work(units: 1)) : limit }
 
-  private var allowance: Work { max(share - turn.applied, (turn.total - turn.background) / 7, Work(units: 1)) }
+  private var allowance: Work {
+    let otherWork = max(turn.total, turn.elapsed) - turn.background
+    return max(share - turn.applied, otherWork / 7, Work(units: 1))
+  }
   private var hasAllowance: Bool { debt + turn.background < allowance }
 
   /// The work that one step should take. Steps grow if clients make the turns long anyway, because most steps need a turn or two
   /// of their own.
-  var stepWork: Work { max(share, min(usualClientWork, limit) / 2) }
+  var stepWork: Work { max(share, usualClientWork / 2) }
 
-  /// Returns the size that a step of background work should have now, which is at least 1.
+  /// Returns the size that a step of background work should have now, which is at least 1 and a sixteenth of the full size.
   ///
   /// - Parameter fullSize: The size, in any unit, of a step that takes about a whole turn. It is the result while no clients are active.
   package func backgroundStep(of fullSize: Int) -> Int { backgroundStep(of: fullSize, costing: limit) }
@@ -136,11 +156,16 @@ package final class TurnBudget {
   /// The same for a step whose full size takes `work`.
   func backgroundStep(of fullSize: Int, costing work: Work) -> Int {
     guard areClientsActive, stepWork < work else { return fullSize }
-    return max(1, Int(Double(fullSize) * Double(stepWork.units) / Double(work.units)))
+    return max(1, fullSize / 16, Int(Double(fullSize) * Double(stepWork.units) / Double(work.units)))
   }
 
   /// The rows of a transaction that one step should handle.
   var stepRows: Int { stepWork.units }
+
+  /// Returns how many rows one request to a shard should have, if it may have `fullCount`. Both the sender and the shard handle them.
+  func requestRows(of fullCount: Int) -> Int {
+    areClientsActive ? min(fullCount, max(stepRows / 2, Self.requestRowsMin)) : fullCount
+  }
 
   /// Returns whether a source may take a step now. If not, `hasDeniedWork` requests another turn, in which the source must ask again.
   package func admits(_ source: BackgroundSource) -> Bool {
@@ -166,7 +191,7 @@ package final class TurnBudget {
   package func endStep(after time: Nanoseconds? = nil) {
     guard let start = stepStart.take() else { preconditionFailure("only a step that has begun can end") }
     guard let time else { return }
-    let correction = start + Work(time) - turn.background
+    let correction = start + max(Work(time), Work(units: 1)) - turn.background
     turn.background += correction
     turn.total += correction
   }
@@ -177,6 +202,10 @@ package final class TurnBudget {
   }
 
   func defers(_ request: ShardRequest) -> Bool { defers(request.work) }
+
+  /// Whether a large request that another request is waiting for may run although `defers` it. Such work has two steps of each turn,
+  /// which is as much as the clients have of a saturated lane.
+  var admitsAwaitedWork: Bool { turn.background < stepWork * 2 }
 
   // MARK: - Turns
 
@@ -190,7 +219,7 @@ package final class TurnBudget {
   /// Ends a turn and begins the next one.
   func renew(at now: Instant) {
     clients.advance(to: now)
-    let clientWork = turn.total - turn.background - turn.appliedInBulk
+    let clientWork = min(max(turn.total - turn.background - turn.appliedInBulk, turn.clientTime), limit)
     usualClientWork += (clientWork - usualClientWork) / 8
     if turn.background > .zero || debt > .zero || denied != 0 || favored != nil { settleBackgroundWork() }
     turn = Turn()
@@ -199,7 +228,8 @@ package final class TurnBudget {
   @inline(never) private func settleBackgroundWork() {
     debt = areClientsActive ? min(max(debt + turn.background - allowance, .zero), debtMax) : .zero
     favored = nil
-    guard denied != 0, debt < share else { return }
+    turnsInDebt = denied != 0 && debt >= share ? (turnsInDebt + 1) % Self.turnsInDebtMax : 0
+    guard denied != 0, turnsInDebt == 0 else { return }
     let sources = BackgroundSource.allCases
     for offset in 1...sources.count {
       let source = sources[(Int(lastFavored.rawValue) + offset) % sources.count]

@@ -32,8 +32,10 @@ extension Work {
   static func entries(bytes: Int) -> Work { Work(units: bytes >> 8) }
   /// Changes to a tree (`ShardMachine.stagedWork`).
   static func changes(_ count: Int) -> Work { Work(units: count * 3 / 4) }
-  /// Copying pages, or computing their checksums and encrypting them.
+  /// Copying pages in order to move or rewrite them.
   static func pages(_ count: Int) -> Work { Work(units: count * 8) }
+  /// Freeing the pages of a discarded tree.
+  static func freedPages(_ count: Int) -> Work { Work(units: count * 2) }
 
   /// Applying any command, apart from its bytes and its changes.
   package static var command: Work { Work(units: 1) }

@@ -24,8 +24,10 @@ struct ScanEvaluator {
       return .blocked(by: other.id, key: other.lowest)
     }
     let runner = ScanRunner(program, cells: cells, limit: limit, seed: timestamp.rawValue)
+    func scaled(_ full: Int) -> Int { max(1, full * Int(request.effortPercent) / 100) }
     var left = RowBlock.Limits(
-      rows: program.rowsPerRequest, bytes: program.bytesPerRequest, lookups: BlockScanner.requestLookupsMax)
+      rows: scaled(program.rowsPerRequest), bytes: scaled(program.bytesPerRequest),
+      lookups: BlockScanner.requestLookupsMax)
     let snapshot = applied.snapshot(at: timestamp)
     let resultRows = min(limit, ScanResult.countMax)
     var rest = try run(runner, on: here, limit: resultRows, snapshot, within: &left, isFirst: true)

@@ -87,6 +87,8 @@ package struct ShardRequest: Equatable, Sendable {
   package var freesSpace = false
   /// Whether the node reads or locks for a call of the row API, so that a `TableFence` gives `tableDropped`. It is not logged either.
   package var obeysFences = false
+  /// How much of its usual rows and bytes `evaluate` may examine, from 1 to 100. The lane that reads sets it, and it is never sent.
+  package var effortPercent: UInt8 = 100
 
   package init(_ transaction: TransactionID, _ action: Action, discarded: [Range<UInt32>] = []) {
     (self.transaction, self.action, self.discarded) = (transaction, action, discarded)

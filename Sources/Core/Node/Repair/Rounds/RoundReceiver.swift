@@ -159,7 +159,9 @@ final class RoundReceiver {
     while let first = queue.first, first.replica.isGone || first.replica.receiving.incoming?.update !== first.update {
       queue.removeFirst()
     }
-    guard lane.now >= nextStepAt, queue.first?.update === update else { return false }
+    guard lane.now >= nextStepAt, queue.first?.update === update, lane.budget.admits(.receivingSnapshots) else {
+      return false
+    }
     queue.removeFirst()
     update.isQueued = false
     return true
@@ -175,10 +177,11 @@ final class RoundReceiver {
       return
     }
     guard takeTurn(replica, update) else { return }
-    var budget = ScanBudget(bytesMax: lane.settings.limits.snapshotScanBytes)
+    var budget = ScanBudget(for: lane)
     // The sender has already paced a patch.
     let isPaced = if case .applying = update.step { false } else { true }
     defer {
+      lane.budget.spendInBackground(budget.work)
       let pause = Nanoseconds(
         bytes: isPaced ? budget.pacedBytes : 0, perSecond: lane.settings.limits.snapshotBytesPerSecond)
       nextStepAt = lane.now + max(pause, Nanoseconds(1))

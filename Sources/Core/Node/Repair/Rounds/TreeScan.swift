@@ -3,7 +3,7 @@ import FSEncoding
 import FSPrimitives
 import FSStore
 
-/// The work that a transfer may do in one turn, in bytes of entries.
+/// The work that a transfer may do in one step, in bytes of entries.
 struct ScanBudget {
   /// The fixed cost of an entry that is read, and of one that is changed.
   static let readBytes = 32
@@ -14,6 +14,13 @@ struct ScanBudget {
 
   init(bytesMax: Int) { self.bytesMax = bytesMax }
 
+  /// A step of the size that the lane's `TurnBudget` wants now.
+  init(for lane: Lane) {
+    let bytes = lane.settings.limits.snapshotScanBytes
+    self.init(bytesMax: lane.budget.backgroundStep(of: bytes, costing: .entries(bytes: bytes)))
+  }
+
+  var work: Work { .entries(bytes: spent) }
   var isExhausted: Bool { spent >= bytesMax }
   /// What the work counts towards `catch-up-rate`. Reading entries may be eight times as fast as sending them.
   var pacedBytes: Int { spent / 8 }

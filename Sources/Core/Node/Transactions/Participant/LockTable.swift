@@ -281,6 +281,12 @@ final class LockTable {
     }
   }
 
+  /// Returns whether a request of another transaction, or of none, waits for an intent or a lock of this one.
+  func isAwaited(_ id: TransactionID) -> Bool {
+    guard !waiters.isEmpty else { return false }
+    return parked[id.begin] != nil || waiters.values.contains { $0.transaction != id && isHeld($0.key, by: id) }
+  }
+
   /// Returns the waiters that match, oldest first.
   func handles(where matches: (Waiter) -> Bool) -> [RequestHandle] {
     var found: [(since: Instant, handle: RequestHandle)] = []

@@ -82,11 +82,11 @@ final class TransactionParticipant {
 
   func execute(_ replica: Replica, _ handle: RequestHandle, _ request: ShardRequest) {
     if request.isWrite {
-      if takeTurn(handle, request) { propose(replica, handle, request) }
+      if takeTurn(handle, request, at: replica) { propose(replica, handle, request) }
     } else if case .lock(let lock) = request.action, replica.machine.misrouting(of: request) == nil,
       !isBehindFence(request, at: replica)
     {
-      if takeTurn(handle, request) { acquire(replica, handle, lock, for: request.transaction) }
+      if takeTurn(handle, request, at: replica) { acquire(replica, handle, lock, for: request.transaction) }
     } else {
       readPath.read(replica, handle)
     }
@@ -97,9 +97,9 @@ final class TransactionParticipant {
   }
 
   /// Counts a request in this turn's budget. Returns false if it has to wait for a later one, and will then be routed again.
-  private func takeTurn(_ handle: RequestHandle, _ request: ShardRequest) -> Bool {
-    guard lane.budget.defers(request) else {
-      lane.budget.spend(rows: request.rowCount)
+  private func takeTurn(_ handle: RequestHandle, _ request: ShardRequest, at replica: Replica) -> Bool {
+    guard lane.budget.defers(request, at: replica) else {
+      lane.budget.spend(request.work)
       return true
     }
     let stage = RequestStage.waitingForTurn(isReadable: false)
@@ -431,6 +431,7 @@ final class TransactionParticipant {
       replica.machine.trackChanges(after: latest)
       return try replica.machine.read(
         read, for: id, at: latest, latestVersion: replica.latestVersion, store: lane.store)
+    case .evaluate: request.effortPercent = UInt8(lane.budget.effortPercent(for: request))
     case .leaseVersion(let key): return try leases.grant(on: key, in: replica, to: id)
     case .leaseTable: return try tableLeases.grant(on: request.table, in: replica, to: id.coordinator)
     case .revokeLeases(let key):

@@ -88,7 +88,7 @@ final class RunSender {
   // MARK: - Parts
 
   private func sendParts(of transaction: Transaction) {
-    let countMax = lane.settings.transactions.commandRows
+    let countMax = lane.budget.requestRows(of: lane.settings.transactions.commandRows)
     while let part = transaction.runs?.nextPart(countMax: countMax, shardEnd: shardEnd) {
       send(part, in: transaction, until: lane.now + Self.retryTime)
     }
