@@ -56,6 +56,8 @@ extension Node {
   package func measure(_ tables: [TableID]) -> [[UInt8]] {
     tables.flatMap(TableSizes(lane: lane, replicaSet: replicaSet, pageLoader: pageLoader).rows)
   }
+  /// The driver asks it how long to serve clients, and when to run large statements.
+  package var budget: TurnBudget { lane.budget }
   /// The driver keeps it current.
   package var roles: RoleDirectory { lane.roles }
   package var statistics: NodeStatistics { lane.statistics }
@@ -376,6 +378,7 @@ extension Node {
     lane.noteWork()
     swap(&lane.effects, &output)
     defer { swap(&lane.effects, &output) }
+    lane.budget.spendInBackground(.bytes(bytes.count))
     scrubber.readCompleted(read, bytes: bytes)
   }
 

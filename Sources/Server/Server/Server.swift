@@ -13,8 +13,9 @@
 // touches many shards is flushed in parts.
 //
 // The cluster's own work comes first: messages from peers, disk completions and timers. Input from clients is only
-// queued when it arrives, and each turn then spends a bounded time on it (`InputScheduler`), and again on the SQL
-// sessions that are ready. A short statement thus runs, and sends its result, in the turn that received it.
+// queued when it arrives, (`InputScheduler`). The rest of the node's `TurnBudget` is for that input and for the SQL
+// sessions that are ready. A short statement thus runs, and sends its result, in the turn that received it. Large statements run
+// after the small ones, as background work.
 //
 // # Components
 //
@@ -83,6 +84,7 @@ package final class Server {
   let log: Logger
   let lanes: Lanes
   let node: Node
+  private let budget: TurnBudget
   private let memory: ResidentMemory
   let cacheSharing: CacheSharing
   let inbox: Inbox
@@ -113,6 +115,8 @@ package final class Server {
   var effects = NodeEffects()
   private var events: [NodeEvent] = []
   private var now: Instant
+  /// The time in this turn for the input and the small statements of clients. Nil until it has begun.
+  private var clientPeriod: (middle: Instant, end: Instant)?
   let lifecycle: Lifecycle
   private var phase: Lifecycle.Phase { lifecycle.phase }
   /// Until this time the loop polls before it sleeps, because a turn with client work is usually followed by another.
@@ -141,6 +145,7 @@ package final class Server {
     lanes = parts.lanes
     notices = NoticeLog(log: parts.log, ring: parts.ring)
     node = parts.node
+    budget = parts.node.budget
     memory = parts.memory
     cacheSharing = CacheSharing(cache: parts.node.pageCache, lanes: parts.lanes, inbox: parts.inbox, ring: parts.ring)
     inbox = parts.inbox
@@ -193,12 +198,15 @@ package final class Server {
     turn()
     while phase != .stopped {
       let polling = now < busyUntil ? configuration.busyPoll : .zero
-      var due = inbox.isEmpty && !clients.hasQueuedInput && !sql.work.hasReadyFibers ? nextDeadline : .zero
+      let hasFibers = sql.work.hasReadyFibers || sql.work.hasBackgroundFibers
+      var due = inbox.isEmpty && !clients.hasQueuedInput && !hasFibers ? nextDeadline : .zero
       if due > now, !lanes.beginSleep() { due = .zero }
       stalls.endTurn()
       let completions = ring.wait(until: due, polling: polling)
       now = ring.now()
       stalls.beginTurn(at: now, due: due)
+      budget.beginTurn(at: now)
+      clientPeriod = nil
       clients.beginTurn(now)
       sql.work.now = now
       if now >= sql.work.nextDeadline { sql.sessions.wakeDue() }
@@ -264,6 +272,7 @@ package final class Server {
     }
     serve(.clientInput, while: clients.hasQueuedInput) { _ in clients.handleQueuedInput() }
     runSessions()
+    if sql.work.hasBackgroundFibers { runLargeStatements() }
     let hasBacklog = sql.work.hasReadyFibers
     endTurn()
     // The end of the turn has delivered the node's replies. Sessions that waited for them need not wait for the next turn.
@@ -280,21 +289,45 @@ package final class Server {
     }
   }
 
-  /// Handles queued client work until none is left or this turn's time for it is over. It always handles at least one
-  /// item, and passes the time at which it begins.
+  /// Runs slices of large statements for as long as the budget admits them, and charges each with its time.
+  @inline(never) private func runLargeStatements() {
+    var time = stalls.enter(.phase(.sqlSessions))
+    budget.noteElapsed(time - now)
+    while sql.work.hasBackgroundFibers, budget.admits(.statements) {
+      budget.beginStep()
+      node.runLocalSessions(at: time, into: &effects) { sql.sessions.runNextInBackground(at: time) }
+      let end = stalls.enter(.phase(.sqlSessions))
+      budget.endStep(after: end - time)
+      time = end
+      busyUntil = time + Self.busyTime
+      takeEventsAndFlushIfLarge()
+    }
+  }
+
+  /// Handles queued client work until none is left or this turn's time for it is over. Input leaves half of that time to the sessions
+  /// that are ready. It always handles at least one item, and passes the time at which it begins.
   @inline(__always)
   private func serve(
     _ phase: LoopActivity.Phase, while hasWork: @autoclosure () -> Bool, _ handleNext: (Instant) -> Void
   ) {
     guard hasWork() else { return }
-    var time = stalls.enter(.phase(phase))
-    let end = time + InputScheduler.turnTime
-    while time < end {
+    let start = stalls.enter(.phase(phase))
+    let period = clientPeriod ?? beginClientPeriod(at: start)
+    var time = start
+    repeat {
       handleNext(time)
       takeEventsAndFlushIfLarge()
-      guard hasWork() else { return }
+      guard hasWork() else { break }
       time = stalls.enter(.phase(phase))
-    }
+    } while time < (phase == .clientInput && sql.work.hasReadyFibers ? period.middle : period.end)
+    budget.noteClientTime(time - start)
+  }
+
+  private func beginClientPeriod(at start: Instant) -> (middle: Instant, end: Instant) {
+    let end = budget.clientDeadline(turnBeganAt: now, now: start)
+    let period = (middle: start + Nanoseconds((end - start).rawValue / 2), end: end)
+    clientPeriod = period
+    return period
   }
 
   private func takeEventsAndFlushIfLarge() {
@@ -336,7 +369,7 @@ package final class Server {
   private var hasNodeWork: Bool { node.needsTurn || effects.hasAny() }
 
   private func endNodeTurn() {
-    stalls.enter(.phase(.endOfTurn))
+    budget.noteElapsed(stalls.enter(.phase(.endOfTurn)) - now)
     step(.turnEnded)
     if effects.hasAny() {
       stalls.enter(.phase(.effects))

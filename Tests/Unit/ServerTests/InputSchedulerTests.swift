@@ -1,3 +1,4 @@
+import FSNode
 import FSPrimitives
 import Testing
 
@@ -43,7 +44,7 @@ private final class Model {
   private func turn() {
     let began = now
     for slot in exchange(&arriving, with: []) { scheduler.add(slot: slot, byteCount: 1, at: began) }
-    while now < began + InputScheduler.turnTime, let input = scheduler.begin(at: began) {
+    while now < began + NodeLimits().turnWork.time, let input = scheduler.begin(at: began) {
       var client = clients[input.slot]
       for _ in 0..<client.streams {
         let verdict = scheduler.admit(client.cost, timeout: client.timeout, isEssential: client.isEssential)

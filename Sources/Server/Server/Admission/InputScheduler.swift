@@ -32,9 +32,7 @@ package final class InputScheduler {
     case shed(ShedReason)
   }
 
-  /// The time in each turn for the input of connections, and again for SQL sessions.
-  static let turnTime = Nanoseconds.milliseconds(2)
-  /// About one turn. A shorter delay is ignored, and a request with less time left cannot be answered in time.
+  /// A little more than two turns. A shorter delay is ignored, and a request with less time left cannot be answered in time.
   static let delayMin = Nanoseconds.milliseconds(5)
   /// A queue is standing once its backlog has exceeded `backlogMax` for `interval`. The backlog equals 8 192 gets.
   static let backlogMax = Nanoseconds(8192 * RequestCost.base.rawValue)

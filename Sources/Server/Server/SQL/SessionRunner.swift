@@ -7,8 +7,10 @@ import FSPrimitives
 package final class PendingSQLWork {
   /// The time at which the current turn or slice began.
   package var now = Instant.zero
-  /// The number of fibers that are ready to run.
+  /// The number of fibers that are ready to run, apart from those of large statements.
   package var readyCount = 0
+  /// The number of fibers of large statements that are ready to run.
+  package var backgroundCount = 0
   /// No waiting fiber has an earlier deadline. It may be one that has been removed.
   package var nextDeadline = Instant.never
   /// The number of direct writes whose batches the node is executing.
@@ -17,6 +19,7 @@ package final class PendingSQLWork {
   package init() {}
 
   var hasReadyFibers: Bool { readyCount > 0 }
+  var hasBackgroundFibers: Bool { backgroundCount > 0 }
 }
 
 /// A suspended fiber of SQL on its way from one lane to another.
@@ -36,6 +39,8 @@ package protocol SessionRunner: AnyObject {
   func wakeDue()
   /// Runs one slice of the fiber that has been ready for longest.
   func runNext(at now: Instant)
+  /// The same for the fibers of large statements.
+  func runNextInBackground(at now: Instant)
   /// Handles a completion with the token `sessions`.
   func workersCompleted(_ result: Int32, at now: Instant)
   /// Makes a fiber ready that another lane has passed to this one.

@@ -43,7 +43,15 @@ final class FiberScheduler {
 
   /// Runs one slice of the fiber that has been ready for longest.
   func runNext(at now: Instant) {
-    guard let fiber = queue.popFirst(at: now) else { return }
+    if let fiber = queue.popFirst(at: now) { run(fiber, at: now) }
+  }
+
+  /// The same for the fibers of large statements.
+  func runNextInBackground(at now: Instant) {
+    if let fiber = queue.popFirstInBackground(at: now) { run(fiber, at: now) }
+  }
+
+  @inline(__always) private func run(_ fiber: ScheduledFiber, at now: Instant) {
     switch fiber.resumeOnLane() {
     case .waits: break
     case .yields: queue.append(fiber)

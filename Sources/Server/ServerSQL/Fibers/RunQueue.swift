@@ -2,17 +2,19 @@ import DequeModule
 import FSPrimitives
 import FSServer
 
-/// The fibers of a lane that are ready to run, first in, first out, and the deadlines of those that wait.
+/// The fibers of a lane that are ready to run, first in, first out, and the deadlines of those that wait. The fibers of large
+/// statements have a queue of their own, which the lane serves within its `TurnBudget`.
 ///
 /// A fiber has at most one entry and one deadline. Most deadlines are idle timeouts, which are removed long before they pass. They
 /// are therefore kept unordered, which makes adding and removing one take constant time.
 final class RunQueue {
   let lane: LaneID
   private var ready = Deque<(fiber: ScheduledFiber, since: Instant)>()
+  private var background = Deque<ScheduledFiber>()
   private var timers: ContiguousArray<(fiber: ScheduledFiber, deadline: Instant)> = []
-  /// The clock, the length of `ready` and the earliest deadline, which the event loop shares.
+  /// The clock, the lengths of the queues and the earliest deadline, which the event loop shares.
   let work = PendingSQLWork()
-  /// The time that each fiber has waited for a slice.
+  /// The time that each fiber of a small statement has waited for a slice.
   private(set) var delays = Histogram()
 
   init(lane: LaneID) { self.lane = lane }
@@ -21,6 +23,11 @@ final class RunQueue {
   func delay(at now: Instant) -> Nanoseconds { now - (ready.first?.since ?? now) }
 
   func append(_ fiber: ScheduledFiber) {
+    guard !fiber.isInBackground else {
+      background.append(fiber)
+      work.backgroundCount += 1
+      return
+    }
     ready.append((fiber, work.now))
     work.readyCount += 1
   }
@@ -30,6 +37,13 @@ final class RunQueue {
     work.readyCount -= 1
     work.now = time
     delays.record(time - since)
+    return fiber
+  }
+
+  func popFirstInBackground(at time: Instant) -> ScheduledFiber? {
+    guard let fiber = background.popFirst() else { return nil }
+    work.backgroundCount -= 1
+    work.now = time
     return fiber
   }
 

@@ -26,6 +26,8 @@ import Synchronization
 ///
 /// A slice with several short calls of the node is an exception. On a worker, each of them would cost two switches of threads, so
 /// the fiber waits for the next turn of the event loop instead (Docs/Decisions/0185).
+///
+/// A statement that has used up many slices is *large*. Its further slices are background work of the lane (Docs/Decisions/0278).
 final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   /// Why the body has given the lane's thread back.
   enum Suspension {
@@ -41,6 +43,9 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   /// With this many short calls in a slice, the fiber stays on the lane.
   private static let shortCallsMin = 3
 
+  /// A statement is large once it has used up this many slices, or left for a worker as often. That is about a whole turn.
+  private static let smallSlicesMax = 16
+
   private static let noLane = -1
 
   /// The queue of the lane that has the fiber. A counted reference would make the lanes write to each other's memory.
@@ -55,6 +60,8 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   private var suspension = Suspension.finished
   private var work = 0
   private var shortCalls = 0
+  /// The slices that the current statement has used up. The lane reads it while the fiber is suspended.
+  private var usedSlices = 0
   /// Whether a test has caused the trap, if there is one.
   var isTrapInjected = false
 
@@ -67,10 +74,14 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   /// Called on `lane` if the body traps within `containingTraps`.
   var onTrap: ((ContainedTrap) -> Void)?
 
-  init(queue: RunQueue) {
+  /// - Parameter isInBackground: Whether the fiber works for a statement that is already known to be large.
+  init(queue: RunQueue, isInBackground: Bool = false) {
     self.queue = queue
     lane = queue.lane
+    if isInBackground { usedSlices = Self.smallSlicesMax }
   }
+
+  var isInBackground: Bool { usedSlices >= Self.smallSlicesMax }
 
   // MARK: - Called by the lane
 
@@ -170,6 +181,7 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   @inline(__always) func isOn(_ other: LaneID) -> Bool { !isOnWorker && lane == other }
 
   func moveToWorker() {
+    if !isOnWorker { usedSlices += 1 }
     // The loop repeats if no worker could be started.
     while !isOnWorker { suspend(.needsWorker) }
   }
@@ -213,6 +225,7 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   /// The units may not have been done yet, so they have to fit in the next slice.
   @inline(never) private func endSlice(before units: Int) {
     guard shortCalls >= Self.shortCallsMin, units <= Self.sliceWork / 2 else { return moveToWorker() }
+    usedSlices += 1
     waitForNextTurn()
     work = units
   }
@@ -221,8 +234,13 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   /// short steps neither holds the lane nor moves to a worker.
   func yieldIfDue(afterWork units: Int) {
     work += units
-    if work > Self.sliceWork / 2 { suspend(.yields) }
+    guard work > Self.sliceWork / 2 else { return }
+    usedSlices += 1
+    suspend(.yields)
   }
+
+  /// Reports that the fiber has no more work of its statement, so that its next work counts as small again.
+  func endStatement() { usedSlices = 0 }
 
   private func suspend(_ reason: Suspension) {
     suspension = reason

@@ -300,6 +300,7 @@ final class SQLSessions: SessionRunner {
 
   func wakeDue() { scheduler.queue.wakeDue() }
   func runNext(at now: Instant) { scheduler.runNext(at: now) }
+  func runNextInBackground(at now: Instant) { scheduler.runNextInBackground(at: now) }
 
   func updateDirectoryOfGuests() {
     guard node.catalogGeneration != generationOfGuests, let guest = guests.anyID else { return }

@@ -26,7 +26,7 @@ final class ScanHelpers {
   /// Returns false if `countMax` helpers are running, or the process cannot have another fiber.
   func start(_ helper: any ScanHelper, of session: SessionFiber, reading node: any BlockReads, countMax: Int) -> Bool {
     guard count < countMax else { return false }
-    let fiber = ScheduledFiber(queue: scheduler.queue)
+    let fiber = ScheduledFiber(queue: scheduler.queue, isInBackground: true)
     let (owner, lane) = (session.owner, scheduler.queue.lane)
     let hook = injector?.hook(for: fiber) { owner }
     do throws(SystemError) {

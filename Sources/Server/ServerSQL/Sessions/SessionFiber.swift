@@ -108,6 +108,7 @@ final class SessionFiber: @unchecked Sendable {
 
   /// Ends a call, and so returns to the lane.
   func reply(_ reply: Reply) {
+    fiber.endStatement()
     returnToLane()
     CriticalSection.run { if !hasTrapped { notifyClient(.replied(reply)) } }
     fiber.yieldIfDue(afterWork: 0)
@@ -126,6 +127,7 @@ final class SessionFiber: @unchecked Sendable {
   /// Blocks until `signal` has been called. Returns false if the session has to end.
   func waitForSignal() -> Bool {
     fiber.on(home.lane) {
+      fiber.endStatement()
       while !isSignalled, !isTerminated { fiber.wait() }
       isSignalled = false
       return !isTerminated
@@ -344,6 +346,7 @@ extension SessionFiber: SessionHost {
 
   func sleep(_ duration: Nanoseconds) {
     let end = now + duration
+    fiber.endStatement()
     fiber.on(fiber.lane) { while interruption == nil, wait(until: end) {} }
   }
 
@@ -433,7 +436,11 @@ extension SessionFiber: WireStream {
           fiber.wait()
           continue
         }
-        guard wait(until: deadline) else { return .timedOut }
+        guard wait(until: deadline) else {
+          // A stream of changes that has caught up polls in this way.
+          fiber.endStatement()
+          return .timedOut
+        }
       }
       return isTerminated ? .closed : .received(count: takeInput(into: buffer))
     }
@@ -549,6 +556,7 @@ extension SessionFiber: WireStream {
 
   func endStatement() {
     returnCount = 0
+    fiber.endStatement()
     fiber.returnToLane()
     fiber.yieldIfDue(afterWork: 0)
   }
