@@ -225,6 +225,8 @@
     case commitIgnoresFollowerLease = "commit-ignores-follower-lease"
     /// Direct reads check the lease against the time of the node's last step.
     case directReadOldClock = "direct-read-old-clock"
+    /// A replica applies its whole backlog in one turn, because it does not charge the commands to the turn's budget.
+    case applyNotCharged = "apply-not-charged"
     /// A schema change commits while other nodes still have a lease on the catalog's version.
     case catalogLeaseNotRevoked = "catalog-lease-not-revoked"
     /// A new leader does not wait for the leases on the catalog's version that its predecessor has granted.

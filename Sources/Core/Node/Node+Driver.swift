@@ -195,6 +195,8 @@ extension Node {
   package var storeStatistics: StoreStatistics { lane.store.statistics }
   /// Whether discarded trees or released snapshots may still have pages.
   package var hasPagesToFree: Bool { lane.store.mayHaveDiscarded }
+  /// See `Store.operationCounts`.
+  package var storeOperations: (changes: UInt64, accesses: UInt32) { lane.store.operationCounts }
   package var storeFreeSpace: StoreFreeSpace { lane.store.freeSpace }
   /// The size to which the page file may grow without a further loan, in pages.
   package var pageFileQuota: Int { Int(lane.store.quota.cap) }

@@ -98,7 +98,7 @@ extension Store {
     @inline(__always) get { state.pointee.retainedRound }
     set { state.pointee.retainedRound = newValue }
   }
-  /// The number of page accesses. Counted only for injected misses.
+  /// The number of page accesses. Counted only if the store is instrumented.
   var accessCount: UInt32 {
     @inline(__always) get { state.pointee.accessCount }
     set { state.pointee.accessCount = newValue }

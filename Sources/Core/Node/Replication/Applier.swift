@@ -314,6 +314,9 @@ final class Applier {
 
   /// A follower sees no requests, but the leader's clients wait for its acknowledgements. So their commands count as activity.
   @inline(__always) private func charge(_ work: Work, isClientWrite: Bool) {
+    #if PLANTED_BUGS
+      if PlantedBug.applyNotCharged.isPlanted { return }
+    #endif
     budget.spendOnApplying(work, isCatchingUp: role == .catchingUp)
     if role == .follower, isClientWrite, !budget.isLarge(work) { budget.noteSmallRequest() }
   }

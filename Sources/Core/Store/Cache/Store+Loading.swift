@@ -48,8 +48,12 @@ extension Store {
     return exchange(&tracedLeaves, with: [])
   }
 
+  /// For tests: the changes to all trees, and the accesses to pages. Only an instrumented store counts the accesses.
+  package var operationCounts: (changes: UInt64, accesses: UInt32) { (changeCount, accessCount) }
+
   /// For tests: observes the access to a page in memory. Returns false if the access is to miss.
   @inline(never) private func instrument(_ page: PageID, _ kind: PageKind, level: UInt8) -> Bool {
+    accessCount &+= 1
     if limits.missChance > 0, injectsMiss(page) { return false }
     if isTracingLeaves, kind == .tree, level == 0 { tracedLeaves.insert(page) }
     return true
@@ -58,7 +62,6 @@ extension Store {
   /// For tests: evicts the page at random, if it is evictable. Recently loaded pages are spared so that retries make
   /// progress.
   private func injectsMiss(_ page: PageID) -> Bool {
-    accessCount &+= 1
     guard accessCount &- loadedAt[page, default: 0] > 500 else { return false }
     return missRandom.chance(limits.missChance, outOf: 1000) && evict(page)
   }

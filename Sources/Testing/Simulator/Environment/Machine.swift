@@ -34,6 +34,7 @@ final class Machine {
   var effects = NodeEffects()
   var isTurnScheduled = false
   var turnBeganAt = Instant.zero
+  let turnWork = TurnWorkChecker()
   var pausedUntil: Instant = .zero
   var tickAt: Instant = .never
   /// The writes in flight, which a crash may tear.

@@ -53,6 +53,10 @@ extension Simulation {
       node.step(.cacheResized, at: machine.clock(now), into: &machine.effects)
     }
     if node.needsTurn { node.step(.turnEnded, at: machine.clock(now), into: &machine.effects) }
+    if let excess = machine.turnWork.excess(of: node) {
+      fail("the work of a turn is limited", "\(machine.id) \(excess)")
+    }
+    machine.turnWork.beginTurn(of: node)
     var effects = NodeEffects()
     swap(&effects, &machine.effects)
     noteOpened(machine, node.openedStart)

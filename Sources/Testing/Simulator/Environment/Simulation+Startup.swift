@@ -88,6 +88,7 @@ extension Simulation {
       let files = DiskFiles(machine.disk)
       let (node, identity, boots, boot) = try open(machine, files)
       machine.node = node
+      machine.turnWork.beginTurn(of: node)
       if isHealing { restoreLimits(of: machine) }
       machine.disk.install(Simulation.bootsName, boots.encoded())
       machine.boots = boots

@@ -125,7 +125,8 @@ extension Simulation {
     guard haveAllShards, machines.allSatisfy({ $0 === machine || $0.isUp && isIntact($0) }) else {
       return
     }
-    guard let (shard, page) = node.pageOnDiskOnly(after: Int(random.below(64))),
+    let skipped = Int(random.below(64))
+    guard let (shard, page) = machine.turnWork.excluding(node, { node.pageOnDiskOnly(after: skipped) }),
       let raft = node.view(of: shard)?.raft, raft.configuration.isSettled, raft.configuration.voters.count > 2
     else { return }
     rot(machine, page, of: shard)

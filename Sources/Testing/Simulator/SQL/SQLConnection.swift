@@ -199,7 +199,9 @@ final class SQLConnection {
   private func runSlice() {
     guard !isLost, let node = machine.node else { return coroutine.resume() }
     local = node.localSession(id)
-    node.runLocalSessions(at: machine.clock(clients.world.now), into: &machine.effects) { coroutine.resume() }
+    machine.turnWork.excluding(node) {
+      node.runLocalSessions(at: machine.clock(clients.world.now), into: &machine.effects) { coroutine.resume() }
+    }
     local = nil
     clients.world.observe(machine)
     clients.world.scheduleTurn(machine)
@@ -322,8 +324,9 @@ extension SQLConnection: SessionLane {
     whenRunning { [self] in
       var hasBlock = false
       if !isLost, let node = machine.node, !clients.random.chance(1, outOf: 8) {
+        let turnWork = machine.turnWork
         node.runLocalSessions(at: machine.clock(clients.world.now), into: &machine.effects) {
-          hasBlock = helper.read(from: session)
+          hasBlock = turnWork.excluding(node) { helper.read(from: session) }
         }
         clients.world.observe(machine)
         clients.world.scheduleTurn(machine)

@@ -93,9 +93,10 @@ extension Simulation {
 
   /// Checks that a split or a detach has divided the totals as it has divided the entries.
   func checkTotals(of shards: [ShardID], on machine: Machine) {
-    guard machine !== badMachine else { return }
+    guard machine !== badMachine, let node = machine.node else { return }
     for shard in shards {
-      guard let differences = machine.node?.differencesFromTotals(of: shard), !differences.isEmpty else { continue }
+      let differences = machine.turnWork.excluding(node) { node.differencesFromTotals(of: shard) }
+      guard let differences, !differences.isEmpty else { continue }
       fail("a shard's totals are those of its entries", "\(machine.id) \(shard): \(differences)")
     }
   }
