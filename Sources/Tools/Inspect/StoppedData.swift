@@ -123,7 +123,7 @@ package final class StoppedData {
 
   deinit {
     openedBlock.deallocate()
-    if lock >= 0 { close(lock) }
+    if lock >= 0 { File.unlockAndClose(lock) }
   }
 
   private static func unreadable(_ path: String) -> CommandError {

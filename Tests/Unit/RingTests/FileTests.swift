@@ -42,6 +42,22 @@ import Testing
     try third.lock()
   }
 
+  /// A child has such a copy from its start until it executes its program.
+  @Test func aCopyOfItsDescriptorDoesNotKeepAClosedFileLocked() throws {
+    let directory = try TemporaryDirectory()
+    let copy: Int32
+    do {
+      let first = try File(directory.path + "/lock", [.write, .create])
+      try first.lock()
+      #expect(flock(first.descriptor, LOCK_EX | LOCK_NB) == 0)
+      copy = dup(first.descriptor)
+    }
+    defer { close(copy) }
+    let second = try File(directory.path + "/lock", [.write])
+    try second.lock()
+    #expect(flock(second.descriptor, LOCK_EX | LOCK_NB) == 0)
+  }
+
   @Test func aReplacedFileHoldsTheOldOrTheNewContentAndKeepsItsMode() throws {
     let directory = try TemporaryDirectory()
     let path = directory.path + "/state"

@@ -45,7 +45,19 @@ package struct File: ~Copyable, Sendable {
     descriptor = opened
   }
 
-  deinit { Glibc.close(descriptor) }
+  deinit { File.unlockAndClose(descriptor) }
+
+  /// Releases the descriptor's open file description lock and its `flock`, if it has any, and closes it.
+  ///
+  /// Closing alone releases a lock only with the last copy of the descriptor. A child that another thread is starting has copies
+  /// of all descriptors until it executes its program, so the file would stay locked for that long.
+  package static func unlockAndClose(_ descriptor: Int32) {
+    let setOpenFileDescriptionLock: Int32 = 37  // F_OFD_SETLK
+    var wholeFile = flock(l_type: Int16(F_UNLCK), l_whence: Int16(SEEK_SET), l_start: 0, l_len: 0, l_pid: 0)
+    _ = fcntl(descriptor, setOpenFileDescriptionLock, &wholeFile)
+    _ = flock(descriptor, LOCK_UN)
+    Glibc.close(descriptor)
+  }
 
   /// Returns the file's size in bytes.
   package func size() throws(SystemError) -> UInt64 {

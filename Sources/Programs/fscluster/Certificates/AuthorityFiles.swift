@@ -122,7 +122,7 @@ extension ClusterDirectory {
   func withCertificatesLocked<T>(_ body: () throws(CommandError) -> T) throws(CommandError) -> T {
     let lock = open(inside("ca"), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     guard lock >= 0 else { throw .usage("cannot open \(inside("ca")): \(String(cString: strerror(errno)))") }
-    defer { close(lock) }
+    defer { File.unlockAndClose(lock) }
     guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
       throw .usage("another `fscluster certs` command is changing \(path)", next: "Wait until it has finished.")
     }

@@ -56,7 +56,7 @@ struct ClusterDirectory {
   /// directory. The file is reread under a lock, because other commands may also change it.
   func settingNode(_ node: String, at address: String?) throws(CommandError) -> ClusterDirectory {
     let lock = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    defer { if lock >= 0 { close(lock) } }
+    defer { if lock >= 0 { File.unlockAndClose(lock) } }
     guard lock >= 0, flock(lock, LOCK_EX) == 0 else { throw Self.writeError(SystemError("flock", path)) }
     var changed = try ClusterDirectory(path).file
     changed.nodes[node] = address

@@ -59,7 +59,7 @@ package final class DirectoryStorage: BackupStorage {
   }
 
   package func releaseLock() {
-    if let descriptor = lock.take() { close(descriptor) }
+    if let descriptor = lock.take() { File.unlockAndClose(descriptor) }
   }
 
   /// The suffix that `FileSystem.replace` uses.
