@@ -25,6 +25,7 @@ struct StoreState {
   var expectsGrowth = false
   var pinnedCount = 0
   var reservedCount = 0
+  var splits = SplitEstimate()
   var retainedRound: UInt64 = 0
   var accessCount: UInt32 = 0
   var changeCount: UInt64 = 0

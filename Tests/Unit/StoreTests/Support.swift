@@ -224,7 +224,8 @@ extension Harness {
           } else {
             try store.prepareDelete(shard, key)
           }
-          try store.prepareRetain(shard, as: retainedKey, forDelete: value == nil)
+          try store.prepareRetain(
+            shard, as: retainedKey, valueCount: StoreLimits.valueCountMax, forDelete: value == nil)
         }
         if let value {
           value.withUnsafeBytes { store.put(shard, key, $0, retainingOldAs: retainedKey) }

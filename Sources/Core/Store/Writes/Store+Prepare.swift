@@ -1,10 +1,32 @@
 // Pass one: find, pin and reserve. Pass two relies on these guarantees.
 //
-// Frames are reserved for the worst case: dirty and frozen pages stay in memory, every pinned page stays and may be
-// copied, and every operation may split each level of its tree. The total, plus headroom for loading pages and for the
-// next freeze, must fit in the available frames.
+// Pages on disk are reserved for the worst case: every pinned page may be copied, and every operation may split each level
+// of its tree. Frames are reserved for dirty, frozen and pinned pages, for those copies, and for the splits of
+// `SplitEstimate`. The total, plus headroom for loading pages and for the next freeze, must fit in the available frames.
 
 import FSPrimitives
+
+/// Bounds the pages that the single puts of a batch create by splits.
+///
+/// Each put could split a whole path, but not all of them can: a page that has been split must receive many bytes before it splits
+/// again. For example, 1,000 puts of 50 bytes into three leaves reserve 5,000 pages on disk, and about 110 frames. If a batch ever
+/// exceeds the estimate, it takes frames beyond the cache's size, as a large batch does.
+struct SplitEstimate {
+  /// The part of `Store.reservedCount` that the puts have reserved for splits.
+  var worstCase = 0
+  /// The distinct pages that the batch has pinned. Each may be full, and so split at its first put.
+  var touchedPages = 0
+  /// The size of the new entries in their leaves.
+  var entryBytes = 0
+
+  /// The frames that the worst case reserves in vain. Each further split may add an inner page, and the tree may get a new root.
+  var excess: Int { max(0, worstCase - (touchedPages + 2 * entryBytes / Store.bytesPerSplit + 2)) }
+
+  @inline(__always) mutating func addPut(reserving pages: Int, entryBytes bytes: Int) {
+    worstCase &+= pages
+    entryBytes &+= bytes
+  }
+}
 
 extension Store {
   /// Frames that no batch may reserve. They are for loading pages (a large value needs 74 at once) and for the next
@@ -29,7 +51,15 @@ extension Store {
     let overflowPages = isInline ? 0 : OverflowList.pageCount(valueCount)
     let tree = try openTree(shard)
     try missing { () throws(PageMissing) in try pinPath(tree, key, forDelete: false) }
-    try reserve(Int(tree.pointee.height) + 2 + overflowPages, keepsFree: limits.headroomPages(forDelete: forDelete))
+    let pathPages = Int(tree.pointee.height) + 2
+    state.pointee.splits.addPut(
+      reserving: pathPages, entryBytes: Store.entryBytes(keyCount: key.count, valueCount: valueCount))
+    try reserve(pathPages + overflowPages, keepsFree: limits.headroomPages(forDelete: forDelete))
+  }
+
+  /// Returns at least the size of an entry in its leaf.
+  @inline(__always) private static func entryBytes(keyCount: Int, valueCount: Int) -> Int {
+    Page.entryCount(keyCount: keyCount, storedCount: min(valueCount, StoreLimits.inlineValueCountMax))
   }
 
   /// Prepares a `delete` of `key`, including a possible merge of its leaf.
@@ -41,17 +71,19 @@ extension Store {
   }
 
   /// Prepares a `put` or `delete` with `retainingOldAs: retainedKey`, in addition to `prepareWrite` or `prepareDelete`
-  /// for the row itself. A retained overflow value keeps its pages, so the reservation does not depend on its size.
+  /// for the row itself. `valueCount` is the size of the old value. If that is in overflow pages, it keeps them.
   ///
   /// The retained keys of one batch must be adjacent in call order, as ascending versions are. Each then splits at most
   /// one leaf, and on the levels above, one page in a hundred besides the first.
   package func prepareRetain(
-    _ shard: ShardID, as retainedKey: UnsafeRawBufferPointer, forDelete: Bool
+    _ shard: ShardID, as retainedKey: UnsafeRawBufferPointer, valueCount: Int, forDelete: Bool
   ) throws(PrepareFailure) {
     precondition(retainedKey.count <= StoreLimits.retainedKeyCountMax, "a retained key is within its limit")
     let tree = try openTree(shard)
     try missing { () throws(PageMissing) in try pinPath(tree, retainedKey, forDelete: false) }
     let levels = retainedRound == round ? 0 : Int(tree.pointee.height) + 2
+    state.pointee.splits.addPut(
+      reserving: levels + 2, entryBytes: Store.entryBytes(keyCount: retainedKey.count, valueCount: valueCount))
     try reserve(levels + 2, keepsFree: limits.headroomPages(forDelete: forDelete))
     retainedRound = round
   }
@@ -109,6 +141,7 @@ extension Store {
     round &+= 1
     pinnedCount = 0
     reservedCount = 0
+    state.pointee.splits = SplitEstimate()
     isBatchOpen = false
   }
 
@@ -163,6 +196,7 @@ extension Store {
     guard entry.pointee.pinRound != round else { return }
     entry.pointee.pinRound = round
     entry.pointee.preparedDeletes = 0
+    state.pointee.splits.touchedPages &+= 1
     if page.birth != epoch { pinnedCount += 1 }
   }
 
@@ -191,9 +225,14 @@ extension Store {
     for i in 0..<list.pageCount { pin(try access(list.pointer(i), .overflow, level: 0)) }
   }
 
+  @inline(never) private func admit(needingAtMost worstCase: Int, _ forCheckpoint: Bool) -> Bool {
+    let needed = worstCase - state.pointee.splits.excess
+    return needed <= frames.pointee.framesMax || admitLargeBatch(needing: needed, forCheckpoint)
+  }
+
   /// Allows only one large batch at a time, so that the pages left to write are again bounded by `framesMax`.
   ///
-  /// Reservations assume that every operation splits pages. The cache grows only for what the batch certainly needs: its
+  /// Reservations assume that pages split. The cache grows only for what the batch certainly needs: its
   /// pinned pages and their copies.
   private func admitLargeBatch(needing capacity: Int, _ forCheckpoint: Bool) -> Bool {
     state.pointee.shortage = max(state.pointee.shortage, capacity)
@@ -212,9 +251,7 @@ extension Store {
     let forFreeze = framesToFreeze
     let headroom = forCheckpoint ? forFreeze : Store.framesToLoad + forFreeze
     let needed = staying + new + headroom
-    guard needed <= frames.pointee.framesMax || admitLargeBatch(needing: needed, forCheckpoint) else {
-      throw .outOfMemory
-    }
+    guard needed <= frames.pointee.framesMax || admit(needingAtMost: needed, forCheckpoint) else { throw .outOfMemory }
     let pages = new + forFreeze + keepsFree
     if pages > resize.recentNeed { resize.recentNeed = pages }
     guard pages <= space.pointee.available(pagesMax: pageLimit) else {

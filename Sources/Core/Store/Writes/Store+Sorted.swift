@@ -52,7 +52,7 @@ package struct SortedEntry {
 extension Store {
   /// After a leaf's first split, its halves split again only once they have received this many bytes for each split. The true
   /// bound is an eighth of a page.
-  private static var bytesPerSplit: Int { Page.byteCount / 16 }
+  static var bytesPerSplit: Int { Page.byteCount / 16 }
 
   /// Prepares `insertSorted`. See `prepareWrite` for `forDelete`.
   package func prepareInsertSorted(

@@ -276,7 +276,8 @@ struct Staging {
   ) throws(PrepareFailure) -> Range<Int>? {
     guard let retained else { return nil }
     try bytes.withBytes { (all) throws(PrepareFailure) in
-      try store.prepareRetain(shard, as: all.part(retained.key.lowerBound, retained.key.count), forDelete: forDelete)
+      let key = all.part(retained.key.lowerBound, retained.key.count)
+      try store.prepareRetain(shard, as: key, valueCount: retained.bytes - key.count, forDelete: forDelete)
     }
     history.count(retained.hash, bytes: retained.bytes)
     retainedHash &+= retained.hash
