@@ -10,7 +10,7 @@ NODE_FILES = {"Node/Node.swift", "Node/Node+Driver.swift"}
 LAYERS = [
     ["Core", "DiskPool", "Shares", "Tracing", "Turns", "Wire"],
     ["Peers", "Routing", "Rendering"],
-    ["Replication", "Reads", "MVCC", "LockDrain"],
+    ["Replication", "Pacing", "Reads", "MVCC", "LockDrain"],
     ["Transactions", "LockReclaim", "TableFences", "CachedTables"],
     ["Sessions", "TableLocks", "Changes", "ReplicaReads", "RemoteLocks", "ClientLeases"],
     ["Datacenters", "Failover", "Upgrades"],

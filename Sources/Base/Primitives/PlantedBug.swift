@@ -18,6 +18,8 @@
     case leaderCountsUnflushed = "leader-counts-unflushed"
     /// A forwarded write that the network delivers twice is executed twice.
     case forwardTwice = "forward-twice"
+    /// The commands that store and resolve intents are neither paced nor read ahead, so each waits for one page after another.
+    case bulkCommandsMissSerially = "bulk-commands-miss-serially"
     /// A checkpoint's superblock is written without waiting for the sync of its pages.
     case checkpointNotSynced = "checkpoint-not-synced"
     /// A lane repays disk space that its page file still occupies.

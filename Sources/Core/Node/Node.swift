@@ -103,6 +103,8 @@ package final class Node {
   let directReads: DirectReads
   let proposer: Proposer
   let writePath: WritePath
+  let readAhead: CommandReadAhead
+  let pacer: BulkPacer
   let applier: Applier
   let historyGC: HistoryGC
   let transactions: Transactions
@@ -190,16 +192,18 @@ package final class Node {
     writePath = WritePath(
       lane: lane, replicaSet: replicaSet, activity: activity, renderer: renderer, router: router, readPath: readPath,
       proposer: proposer)
+    readAhead = CommandReadAhead(lane: lane, pageLoader: pageLoader)
+    pacer = BulkPacer(lane: lane, pageLoader: pageLoader, router: router)
     applier = Applier(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, raftDriver: raftDriver,
-      readPath: readPath)
+      readPath: readPath, readAhead: readAhead)
     historyGC = HistoryGC(
       lane: lane, spaceBudget: spaceBudget, router: router, timestamps: timestamps, readPath: readPath,
-      proposer: proposer)
+      proposer: proposer, pacer: pacer)
     transactions = Transactions(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
       renderer: renderer, router: router, readPath: readPath, directReads: directReads, proposer: proposer,
-      writePath: writePath, timestamps: timestamps)
+      pacer: pacer, writePath: writePath, timestamps: timestamps)
     readIndexes = ReadIndexClient(lane: lane, raftDriver: raftDriver, client: transactions.client)
     sessions = SessionService(
       lane: lane, replicaSet: replicaSet, client: transactions.client, coordinator: transactions.coordinator,
@@ -275,7 +279,8 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
       raftDriver: raftDriver, leadership: leadership, timestamps: timestamps, proposer: proposer,
       placementAdvisor: placementAdvisor)
-    sharedShards = SharedShards(lane: lane, replicaSet: replicaSet, router: router, raftDriver: raftDriver)
+    sharedShards = SharedShards(
+      lane: lane, replicaSet: replicaSet, router: router, raftDriver: raftDriver, pacer: pacer)
     lifecycle = ShardLifecycle(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, router: router, rerouter: rerouter,
       raftDriver: raftDriver, applier: applier, snapshotSender: snapshotSender, checkpointer: checkpointer,
@@ -337,7 +342,8 @@ package final class Node {
     turns = TurnScheduler(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, fencing: fencing, liveness: liveness, router: router,
       terminator: terminator, raftDriver: raftDriver, leadership: leadership, timestamps: timestamps,
-      proposer: proposer, applier: applier, historyGC: historyGC, transactions: transactions,
+      proposer: proposer, readAhead: readAhead, pacer: pacer, applier: applier, historyGC: historyGC,
+      transactions: transactions,
       changeRetention: changeRetention, linkRunner: linkRunner, failover: failover, versionGuard: versionGuard,
       settingsFollower: settingsFollower, plaintextGuard: plaintextGuard,
       catchUpPacer: catchUpPacer, snapshotSender: snapshotSender, checkpointer: checkpointer,
@@ -484,6 +490,7 @@ package final class Node {
       replica.raft.checkInvariants(walkingLog: walkingLog)
       readPath.checkInvariants(of: replica)
       proposer.checkInvariants(of: replica)
+      pacer.checkInvariants(of: replica)
       applier.checkInvariants(of: replica)
       historyGC.checkInvariants(of: replica)
       transactions.participant.checkInvariants(of: replica)

@@ -20,8 +20,11 @@ extension RaftGroup {
     case .transferRequested(let target): handleTransferRequested(target, into: &effects)
     case .ownRemovalAllowed: if isReadyForOwnRemoval { advanceMembership(allowsOwnRemoval: true, into: &effects) }
     case .capacityChanged(let level):
-      let hasCapacityAgain = !capacity.isEnough && level.isEnough || capacity == .applying && level == .ample
+      let hasCaughtUp = capacity == .applying && level == .ample
+      let hasCapacityAgain = !capacity.isEnough && level.isEnough || hasCaughtUp
       capacity = level
+      // The leader holds back large work for a follower that lags, and may have nothing else to send.
+      if hasCaughtUp, !isQuiescent { acknowledge(into: &effects) }
       // A quiescent leader would keep rejecting writes, or transfers, based on the last capacity that it received.
       if hasCapacityAgain { wakeFollower(into: &effects) }
       // Let the journal discard the damaged log when space is short.

@@ -51,6 +51,7 @@
 //
 //     folder         stages commands                                 reads
 //     Apply          RowOperations
+//     Prefetch                                                       CommandPrefetch
 //     Reads                                                          RowReader, DirectReader, SnapshotReader
 //     Catalog        TableCommands, MembershipCommands, SystemRows
 //     MVCC           VersionWriter, HistoryCollector, PinCommands    Snapshot

@@ -13,7 +13,7 @@ extension FuzzTarget {
     do throws(Rejection) {
       try input.bytes.withBytes { raw throws(Rejection) in try writer.batch(json: raw, catalog: shard.machine.catalog) }
     } catch { return checkRejection(error) }
-    _ = writer.bytes.withBytes { shard.machine.missingPages(for: $0, store: shard.store) }
+    _ = writer.bytes.withBytes { shard.machine.pages(for: $0, pagesMax: 64, store: shard.store) }
     let before = shard.machine.totals
     guard let reply = shard.apply(writer.bytes) else { return }
     switch reply {
@@ -39,7 +39,7 @@ extension FuzzTarget {
     let shard = input.byte() % 2 == 0 ? Shard() : Shard.ofUserTable()
     for _ in 0..<64 where !input.isAtEnd {
       let command = input.take(Int(input.number(UInt16.self)))
-      _ = command.withBytes { shard.machine.missingPages(for: $0, store: shard.store) }
+      _ = command.withBytes { shard.machine.pages(for: $0, pagesMax: 64, store: shard.store) }
       let (before, changes) = (shard.machine.totals, shard.machine.changes)
       guard let reply = shard.apply(command) else { return }
       if reply.rejection(table: nil) != nil, reply.isRowOutcome, command.withBytes({ IdempotentWriteView($0) != nil }) {

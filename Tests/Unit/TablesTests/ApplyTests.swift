@@ -409,7 +409,9 @@ import Testing
     }
     var rounds = 0
     while true {
-      let pages = writer.bytes.withBytes { shard.machine.missingPages(for: $0, store: shard.disk.store) }
+      let pages = writer.bytes.withBytes {
+        shard.machine.pages(for: $0, pagesMax: 256, store: shard.disk.store).missing
+      }
       if pages.isEmpty { break }
       for page in pages { shard.disk.load(page) }
       rounds += 1

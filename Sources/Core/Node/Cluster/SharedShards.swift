@@ -25,6 +25,7 @@ final class SharedShards {
   private let replicaSet: ReplicaSet
   private let router: RequestRouter
   private let raftDriver: RaftDriver
+  private let pacer: BulkPacer
 
   /// The ID of the first table whose creation `followCatalog` has not seen.
   private var firstUnseen: TableID
@@ -32,11 +33,12 @@ final class SharedShards {
   private static let retryInterval = Nanoseconds.milliseconds(200)
   private static let searchedPerTurn = 1_000
 
-  init(lane: Lane, replicaSet: ReplicaSet, router: RequestRouter, raftDriver: RaftDriver) {
+  init(lane: Lane, replicaSet: ReplicaSet, router: RequestRouter, raftDriver: RaftDriver, pacer: BulkPacer) {
     self.lane = lane
     self.replicaSet = replicaSet
     self.router = router
     self.raftDriver = raftDriver
+    self.pacer = pacer
     firstUnseen = lane.catalog.nextTable
   }
 
@@ -71,6 +73,9 @@ final class SharedShards {
     }
     guard let command = nextCommand(for: replica.machine, orphan) else { return replica.sharing.needsCheck = false }
     replica.sharing.isBusy = true
+    if command == .purge, !pacer.admitsNextCommand(at: replica) {
+      return resume(replica.shard, after: BulkPacer.retryInterval)
+    }
     router.admit(
       PendingRequest(
         origin: .sharing(replica.shard), deadline: lane.now + .seconds(2), shard: replica.shard,

@@ -51,6 +51,8 @@ final class Replica {
   var receiving = SnapshotReceiving()
   /// Set while transactions use the shard through this leader.
   var locks: LockTable?
+  /// Set while large work proposes commands through this leader.
+  var bulk: BulkQueue?
   /// Set while `LockDrain` holds back new lock holders.
   var lockGate: LockGate?
   var reclaims = ReplicaReclaims()
@@ -187,7 +189,7 @@ final class Replica {
     }
     apply.backlog.clear()
     applyDelay = ApplyDelay()
-    (apply.cursor, apply.ahead, apply.resumeOrdinal, apply.isInBatch) = (nil, nil, 0, false)
+    (apply.cursor, apply.readAhead, apply.resumeOrdinal, apply.isInBatch) = (nil, nil, 0, false)
   }
 
   /// Frees the buffers that an active replica retains for reuse.
@@ -197,7 +199,7 @@ final class Replica {
     if proposals.unstamped.isEmpty { proposals.unstamped = [] }
     if proposals.batchHandles.isEmpty { (proposals.batch, proposals.batchHandles) = (EntryBuilder(), []) }
     if reads.waitingForApply.isEmpty { reads.waitingForApply = [] }
-    if apply.hasAhead, !hasCommitted { apply.ahead = nil }
+    if !hasCommitted { apply.readAhead = nil }
     applyDelay.releaseBuffer()
     machine.releaseBuffers()
   }

@@ -29,8 +29,8 @@ struct ReplicaApply {
   var backlog = Backlog()
   /// The position within the next entry.
   @Boxed var cursor: EntryCursor?
-  /// The position up to which pages have been read ahead.
-  @Boxed var ahead: (index: LogIndex, cursor: EntryCursor)?
+  /// Set while commands have missed pages lately.
+  var readAhead: ReadAheadState?
   /// The split that is being applied.
   var cut: ShardSplitter?
   /// For the placeholder of a split's new shard: the copy that is filling its tree.
@@ -56,7 +56,6 @@ struct ReplicaApply {
   }
 
   var hasCursor: Bool { !_cursor.isNil }
-  var hasAhead: Bool { !_ahead.isNil }
 }
 
 /// The state of `Proposer` for one replica.
@@ -88,6 +87,13 @@ struct ReplicaProposals {
 
   /// The number of batches that have left `unstamped`.
   var proposedBatches: UInt64 { finishedBatches - UInt64(unstamped.count) }
+
+  /// Returns whether the batch with this number is open, or is finished and waits to be applied.
+  func isUnapplied(batch number: UInt64) -> Bool {
+    guard number <= finishedBatches else { return !batch.isEmpty }
+    // Batches are applied in order, so the unapplied ones are the newest.
+    return finishedBatches - number < UInt64(unstamped.count + appended.count)
+  }
 }
 
 /// A position in the sequence of a leader's commands.

@@ -24,6 +24,8 @@ final class TurnScheduler {
   private let leadership: LeadershipTransfer
   private let timestamps: TimestampClient
   private let proposer: Proposer
+  private let readAhead: CommandReadAhead
+  private let pacer: BulkPacer
   private let applier: Applier
   private let historyGC: HistoryGC
   private let transactions: Transactions
@@ -61,7 +63,8 @@ final class TurnScheduler {
   init(
     lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, fencing: DiskFencing, liveness: Liveness,
     router: RequestRouter, terminator: RequestTerminator, raftDriver: RaftDriver, leadership: LeadershipTransfer,
-    timestamps: TimestampClient, proposer: Proposer, applier: Applier, historyGC: HistoryGC, transactions: Transactions,
+    timestamps: TimestampClient, proposer: Proposer, readAhead: CommandReadAhead, pacer: BulkPacer,
+    applier: Applier, historyGC: HistoryGC, transactions: Transactions,
     changeRetention: ChangeRetention, linkRunner: LinkRunner, failover: Failover, versionGuard: VersionGuard,
     settingsFollower: SettingsFollower, plaintextGuard: PlaintextGuard,
     catchUpPacer: CatchUpPacer, snapshotSender: SnapshotSender, checkpointer: Checkpointer, spaceManager: SpaceManager,
@@ -82,6 +85,8 @@ final class TurnScheduler {
     self.leadership = leadership
     self.timestamps = timestamps
     self.proposer = proposer
+    self.readAhead = readAhead
+    self.pacer = pacer
     self.applier = applier
     self.historyGC = historyGC
     self.transactions = transactions
@@ -233,6 +238,7 @@ final class TurnScheduler {
     laneRegistration.work()
     if lane.now >= router.routing.dueAt { router.retryRouting() }
     if !router.routing.forwardWindows.isEmpty { router.resumeForwards() }
+    pacer.resumeWaiters()
     if lane.now >= lane.tasks.dueAt { lane.tasks.run(at: lane.now, budget: lane.budget) }
     if !proposer.staged.isEmpty { proposer.continueStaging() }
     if lane.system.isLeader { replicaSet.prefetchProposing(replicaSet.readySet.touched) }
@@ -244,6 +250,7 @@ final class TurnScheduler {
       historyGC.proposeAdvance($0)
       if $0.hasKeysToExpire { proposer.proposeExpiry($0) }
       if $0.membership.membersAt != .never { membership.followMove($0) }
+      readAhead.examineLog(of: $0)
     }
     if lane.now >= catchUpPacer.catchingUp.turnDueAt { catchUpPacer.allowCatchingUp() }
     applier.reportBacklogs()

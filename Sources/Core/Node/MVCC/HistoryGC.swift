@@ -24,10 +24,11 @@ final class HistoryGC {
   private let timestamps: TimestampClient
   private let readPath: ReadPath
   private let proposer: Proposer
+  private let pacer: BulkPacer
 
   init(
     lane: Lane, spaceBudget: SpaceBudget, router: RequestRouter, timestamps: TimestampClient, readPath: ReadPath,
-    proposer: Proposer
+    proposer: Proposer, pacer: BulkPacer
   ) {
     self.lane = lane
     system = lane.system
@@ -36,6 +37,7 @@ final class HistoryGC {
     self.timestamps = timestamps
     self.readPath = readPath
     self.proposer = proposer
+    self.pacer = pacer
   }
 
   /// The duration of a hold: the longest request deadline, plus a minute for every leader to learn of the pin.
@@ -116,6 +118,9 @@ final class HistoryGC {
     guard replica === system || readPath.staleness(of: system) != nil else {
       replica.history.advanceAt = lane.now + .seconds(1)
       return readPath.requestFreshness(system)
+    }
+    guard replica === system || pacer.admitsNextCommand(at: replica) else {
+      return replica.history.advanceAt = lane.now + BulkPacer.retryInterval
     }
     proposeAdvanceNow(replica)
   }

@@ -40,6 +40,7 @@ final class Applier {
   private let spaceBudget: SpaceBudget
   private let raftDriver: RaftDriver
   private let readPath: ReadPath
+  private let readAhead: CommandReadAhead
 
   /// The replicas that have, or recently had, committed entries to apply.
   private(set) var unapplied: [Replica] = []
@@ -63,7 +64,7 @@ final class Applier {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, raftDriver: RaftDriver,
-    readPath: ReadPath
+    readPath: ReadPath, readAhead: CommandReadAhead
   ) {
     self.lane = lane
     store = lane.store
@@ -75,6 +76,7 @@ final class Applier {
     self.spaceBudget = spaceBudget
     self.raftDriver = raftDriver
     self.readPath = readPath
+    self.readAhead = readAhead
   }
 
   @inline(__always) private var hasBudget: Bool {
@@ -155,7 +157,8 @@ final class Applier {
   /// Continues applying at the replicas that waited for this page.
   func pageArrived(_ page: PageID) {
     for replica in unapplied where replica.apply.awaitedPage == page {
-      replica.apply.awaitedPage = nil
+      replica.apply.awaitedPage = readAhead.pendingPage(of: replica)
+      guard replica.apply.awaitedPage == nil else { continue }
       if lane.tracer.watchesLog { lane.tracer.observe(replica, at: lane.now) }
       applyCommitted(replica)
     }
@@ -172,18 +175,30 @@ final class Applier {
   }
 
   /// Reports the followers that are far behind with applying, or no longer are. A new leader serves nothing until it has applied
-  /// its log, so a planned transfer must not choose them. Called at the end of a turn.
+  /// its log, so a planned transfer must not choose them, and `BulkPacer` lets them catch up. Called at the end of a turn.
   @inline(__always) func reportBacklogs() { for replica in unapplied { reportBacklog(of: replica) } }
 
   private func reportBacklog(of replica: Replica) {
     let bytesMax = lane.settings.limits.leaderBacklogBytesMax / (replica.apply.isFarBehind ? 2 : 1)
     let isFarBehind =
-      replica.hasCommitted && (replica.raft.unappliedBytes > bytesMax || !replica.apply.backlog.isEmpty)
+      replica.hasCommitted
+      && (replica.raft.unappliedBytes > bytesMax || !replica.apply.backlog.isEmpty || isLate(replica))
       && !replica.isLeader && !replica.isPlaceholder && lane.catalog.clusterVersion >= .third
     guard isFarBehind != replica.apply.isFarBehind, !replica.isGone, lane.fault == nil else { return }
     replica.apply.isFarBehind = isFarBehind
     raftDriver.reportCapacity(to: replica)
   }
+
+  /// The commands that resolve intents or collect garbage are small, so their size does not reveal a backlog, but their age does.
+  private func isLate(_ replica: Replica) -> Bool {
+    let waitsForDisk = replica.apply.awaitedPage != nil || replica.apply.applyStall == .memory
+    let ageMax = waitsForDisk || replica.apply.isFarBehind ? Self.diskDelayMax : Self.delayMax
+    return replica.applyDelay.age(at: lane.now) > ageMax
+  }
+
+  /// How long a follower's oldest committed entry may be unapplied. A delay that the disk causes is going to grow.
+  private static let delayMax = Nanoseconds.milliseconds(50)
+  private static let diskDelayMax = Nanoseconds.milliseconds(3)
 
   /// Applies entries within the budget. Returns false if no entry was completed.
   private func applyShare(of replica: Replica) -> Bool {
@@ -250,7 +265,7 @@ final class Applier {
       } catch {
         waitToApply(replica, error)
         replica.apply.cursor = cursor
-        if replica.apply.awaitedPage != nil { loadAhead(replica, entry, cursor) }
+        if replica.apply.awaitedPage != nil { readAhead.commandMissed(at: cursor, of: entry, in: replica) }
         return false
       }
       guard count(outcome, replica, bytes: range.count) else {
@@ -354,59 +369,6 @@ final class Applier {
       replica.proposals.patchedPages -= first.patchedPages
       _ = replica.proposals.appended.popFirst()
     }
-  }
-
-  // MARK: - Read-ahead
-
-  // The pages that upcoming commands will miss are requested together, because a disk reads many pages in little more
-  // time than one.
-
-  /// The limits on read-ahead pages in flight, and on commands examined per call.
-  private static let pagesAheadMax = 64
-  private static let commandsAheadMax = 1024
-
-  /// Reads ahead while applying waits for a page at `cursor`. Examines each following command that is in memory once,
-  /// and a part of a staged batch or of a run every time that it waits.
-  private func loadAhead(_ replica: Replica, _ entry: Entry, _ cursor: EntryCursor) {
-    guard pageLoader.count <= Self.pagesAheadMax / 2 else { return }
-    var ahead = replica.apply.ahead ?? (entry.index, cursor)
-    if (ahead.index, ahead.cursor.ordinal) < (entry.index, cursor.ordinal) { ahead = (entry.index, cursor) }
-    do throws(DecodeError) {
-      try loadPages(at: cursor, replica, if: ShardMachine.prefetchesWhileWaiting)
-      for _ in 0..<Self.commandsAheadMax where pageLoader.count < Self.pagesAheadMax {
-        guard try advance(replica, &ahead) else { break }
-        try loadPages(at: ahead.cursor, replica) { !ShardMachine.prefetchesWhileWaiting($0) }
-      }
-    } catch {
-      // Applying will hit the same error and report it.
-    }
-    replica.apply.ahead = ahead
-  }
-
-  private func loadPages(
-    at cursor: EntryCursor, _ replica: Replica, if isWanted: (UnsafeRawBufferPointer) -> Bool
-  ) throws(DecodeError) {
-    let command = try cursor.current()
-    cursor.payload.withBytes { payload in
-      let bytes = UnsafeRawBufferPointer(rebasing: payload[command])
-      guard isWanted(bytes) else { return }
-      for missing in replica.machine.missingPages(for: bytes, store: store) {
-        pageLoader.load(missing, for: .shard(replica.shard))
-      }
-    }
-  }
-
-  /// Advances to the next command, across entry boundaries. Returns false if no further entry is in memory.
-  private func advance(_ replica: Replica, _ place: inout (index: LogIndex, cursor: EntryCursor)) throws(DecodeError)
-    -> Bool
-  {
-    if !place.cursor.isAtEnd { try place.cursor.advance() }
-    while place.cursor.isAtEnd {
-      guard let next = replica.committedEntry(place.index.next) else { return false }
-      place.index = next.index
-      if next.kind == .command { place.cursor = try EntryCursor(next.payload) }
-    }
-    return true
   }
 
   // MARK: - Stalls and paced replay

@@ -302,9 +302,7 @@ final class Proposer {
       count < lane.settings.limits.groupCommitCountMax,
       replica.proposals.batch.byteCount < lane.settings.limits.groupCommitBytesMax
     else { return false }
-    // Batches are applied in order, so the unapplied ones are the newest.
-    let unapplied = replica.proposals.unstamped.count + replica.proposals.appended.count
-    return replica.proposals.finishedBatches - replica.proposals.lastCommits.batch < UInt64(unapplied)
+    return replica.proposals.isUnapplied(batch: replica.proposals.lastCommits.batch)
   }
 
   /// Returns when the commits of the open batch have to be proposed. A batch that the window holds back has no deadline.

@@ -81,6 +81,8 @@ enum RequestStage: Equatable {
   /// A large request of a transaction waits for the next `TurnBudget`. Nothing was executed. With `isReadable`, the applied state
   /// is already current enough for it.
   case waitingForTurn(isReadable: Bool)
+  /// A command of large work waits for `BulkPacer`. Nothing was executed.
+  case waitingForPacer
   /// A flow on this node is handling the request, and will finish or reroute it.
   case coordinating(mayTakeEffect: Bool)
   /// The table was created but has no leader yet.

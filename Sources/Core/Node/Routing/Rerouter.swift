@@ -66,7 +66,7 @@ final class Rerouter {
       guard request.shard == replica.shard else { return false }
       return switch request.stage {
       case .waitingForRead, .waitingForApply, .waitingForPage, .waitingForTimestamp, .waitingForParts, .transferring,
-        .waitingForLock, .waitingForTurn:
+        .waitingForLock, .waitingForTurn, .waitingForPacer:
         true
       default: false
       }

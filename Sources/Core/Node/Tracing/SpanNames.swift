@@ -87,7 +87,7 @@ extension RequestStage {
     case .waitingForRead, .waitingForFreshness, .waitingForReadIndex: "raft read index"
     case .waitingForApply: SpanName.apply
     case .waitingForPage: SpanName.pageRead
-    case .waitingToStage, .waitingToForward, .waitingForTurn: "queue wait"
+    case .waitingToStage, .waitingToForward, .waitingForTurn, .waitingForPacer: "queue wait"
     case .batched, .waitingForTimestamp: SpanName.timestampWait
     case .appended: SpanName.replicate
     case .forwarded: "forward"

@@ -56,7 +56,7 @@ final class Transactions {
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet,
     renderer: ReplyRenderer, router: RequestRouter, readPath: ReadPath, directReads: DirectReads, proposer: Proposer,
-    writePath: WritePath, timestamps: TimestampClient
+    pacer: BulkPacer, writePath: WritePath, timestamps: TimestampClient
   ) {
     client = ShardClient(
       lane: lane, replicaSet: replicaSet, router: router, directReads: directReads, timestamps: timestamps)
@@ -67,7 +67,8 @@ final class Transactions {
     tableLeaseGrantor = TableLeaseGrantor(
       lane: lane, peerSet: peerSet, router: router, proposer: proposer, client: client)
     participant = TransactionParticipant(
-      lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer, client: client,
+      lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer, pacer: pacer,
+      client: client,
       leases: leaseGrantor, tableLeases: tableLeaseGrantor, reclaims: reclaimGrantor)
     immediateLocks = ImmediateLocks(lane: lane, reads: directReads, participant: participant)
     resolver = TransactionResolver(lane: lane, pageLoader: pageLoader, client: client, participant: participant)

@@ -32,6 +32,8 @@ extension Work {
   static func entries(bytes: Int) -> Work { Work(units: bytes >> 8) }
   /// Changes to a tree (`ShardMachine.stagedWork`).
   static func changes(_ count: Int) -> Work { Work(units: count * 3 / 4) }
+  /// Finding out whether the pages of a command are in memory.
+  static func examining(pages count: Int) -> Work { Work(units: count / 2) }
   /// Copying pages in order to move or rewrite them.
   static func pages(_ count: Int) -> Work { Work(units: count * 8) }
   /// Freeing the pages of a discarded tree.

@@ -105,6 +105,8 @@ extension Store {
     entry.pointee.frame = frame
     entry.pointee.state = .clean
     entry.pointee.use = PageUse()
+    // A page that was read ahead must outlast the next visit of the clock hand, like one that is used at once.
+    entry.pointee.use.noteAccess()
     if limits.missChance > 0 { loadedAt[page] = accessCount }
     residentCount += 1
   }

@@ -208,24 +208,3 @@ extension Store {
     return state.pointee.tree
   }
 }
-
-// MARK: Reading ahead
-
-extension Store {
-  /// Returns the pages that are not in memory among the leaf of `key` and the next ones with the same parent, `count` in all. If a
-  /// page above them is missing, it returns that one.
-  package func missingLeaves(_ shard: ShardID, from key: UnsafeRawBufferPointer, count: Int) -> [PageMissing] {
-    do throws(PageMissing) {
-      guard let tree = try find(shard)?.pointee.tree.pointee, tree.height > 1 else { return [] }
-      var parent = try access(tree.root, .tree, level: UInt8(tree.height - 1))
-      while parent.level > 1 {
-        parent = try access(parent.child(parent.childIndex(key)), .tree, level: parent.level - 1)
-      }
-      let first = parent.childIndex(key)
-      return (first..<min(first + count, parent.count)).compactMap { slot in
-        let pointer = parent.child(slot)
-        return resident(pointer, .tree, level: 0) == nil ? PageMissing(pointer: pointer, kind: .tree, level: 0) : nil
-      }
-    } catch { return [error] }
-  }
-}

@@ -39,7 +39,7 @@ extension ShardRequest {
     case .checkRange(let range, let since, let through): writer.write(5, range, since: since, through: through)
     case .checkActive(let key): writer.write(6, key: key)
     case .write(let write):
-      writer.write(7, key: write.key)
+      writer.write(Self.writeTag, key: write.key)
       writer.writeList(write.rows) { $1.encode(into: &$0) }
       writer.writeSized(write.anchor)
       let kind: UInt64 = write.part != nil ? 8 : write.storesLocks ? 4 : write.isReplicated ? 2 : 0
@@ -116,6 +116,7 @@ extension ShardRequest {
     action = try Action(tag: tag, from: &reader)
   }
 
+  static var writeTag: UInt8 { 7 }
   static var resolveTag: UInt8 { 11 }
 
   /// Returns the first byte of the action of the request at `reader`, or nil if that is malformed.

@@ -19,6 +19,7 @@ final class TransactionParticipant {
   let router: RequestRouter
   private let readPath: ReadPath
   private let proposer: Proposer
+  private let pacer: BulkPacer
   let client: ShardClient
   private let leases: CatalogLeaseGrantor
   private let tableLeases: TableLeaseGrantor
@@ -40,13 +41,15 @@ final class TransactionParticipant {
 
   init(
     lane: Lane, spaceBudget: SpaceBudget, router: RequestRouter, readPath: ReadPath, proposer: Proposer,
-    client: ShardClient, leases: CatalogLeaseGrantor, tableLeases: TableLeaseGrantor, reclaims: ReclaimGrantor
+    pacer: BulkPacer, client: ShardClient, leases: CatalogLeaseGrantor, tableLeases: TableLeaseGrantor,
+    reclaims: ReclaimGrantor
   ) {
     self.lane = lane
     self.spaceBudget = spaceBudget
     self.router = router
     self.readPath = readPath
     self.proposer = proposer
+    self.pacer = pacer
     self.client = client
     self.leases = leases
     self.tableLeases = tableLeases
@@ -478,12 +481,16 @@ final class TransactionParticipant {
     if let response = misrouting(of: request, at: replica) { return client.respond(to: handle, with: response) }
     let id = request.transaction
     if replica.machine.hasCachedTables, tableLeases.intercepts(handle, request, at: replica) { return }
+    guard let stepSize = pacer.admit(handle, request, at: replica, isAwaited: replica.locks?.isAwaited(id) == true)
+    else {
+      return
+    }
     var request = request
     var obstacle: ShardResponse?
     switch request.action {
-    case .stage(let run): return propose(run, replica, handle, request)
+    case .stage(let run): return propose(run, countMax: stepSize, replica, handle, request)
     case .write(var write):
-      let countMax = spaceBudget.storableRows(of: request, at: replica)
+      let countMax = min(stepSize, spaceBudget.storableRows(of: request, at: replica))
       if write.part == nil {
         write.rows = Array(write.rows.prefix(countMax).prefix { replica.machine.owns($0.key) })
         request.action = .write(write)
@@ -510,7 +517,7 @@ final class TransactionParticipant {
       }
       let fits = writes.count == 1 || writes.count <= 2 * spaceBudget.storableRows(of: request, at: replica)
       obstacle = fits ? held(by: id, in: replica).obstacleToCommit(writes, checks, in: replica.machine) : .spansShards
-    default: request.intentsMax = min(request.intentsMax, spaceBudget.resolvableIntents(at: replica))
+    default: request.intentsMax = min(request.intentsMax, stepSize, spaceBudget.resolvableIntents(at: replica))
     }
     if let obstacle { return client.respond(to: handle, with: obstacle) }
     if let lock = request.deferredLocks, !acquire(deferred: lock, replica, handle, for: id) { return }
@@ -523,7 +530,9 @@ final class TransactionParticipant {
   /// Proposes the entries of a run up to the first one that is in another shard or locked. Applying checks the intents and rows.
   ///
   /// A lock that is requested later waits until the command is applied, and then finds the intent.
-  private func propose(_ run: RunRequest, _ replica: Replica, _ handle: RequestHandle, _ request: ShardRequest) {
+  private func propose(
+    _ run: RunRequest, countMax: Int, _ replica: Replica, _ handle: RequestHandle, _ request: ShardRequest
+  ) {
     if reclaims.holdsBack(handle, at: replica) { return }
     let id = request.transaction
     let machine = replica.machine
@@ -548,7 +557,7 @@ final class TransactionParticipant {
       return client.respond(to: handle, with: .staged(RunResponse(replica.shard, count: 0, isBlocked: true)))
     }
     var request = request
-    let count = min(free, spaceBudget.storableRows(of: request, at: replica))
+    let count = min(free, countMax, spaceBudget.storableRows(of: request, at: replica))
     if count < run.entries.count {
       var part = run
       part.entries = run.entries.part(from: 0, countMax: count)

@@ -1,0 +1,67 @@
+import DequeModule
+import FSPrimitives
+import FSStore
+import FSTables
+
+/// The state of `BulkPacer` for a shard that this lane leads, while large work is using it.
+final class BulkQueue {
+  /// A request whose command is not proposed yet.
+  struct Waiter {
+    let handle: RequestHandle
+    let transaction: TransactionID
+    /// The pages that were last requested for it.
+    var pages: [PageID] = []
+    /// Whether no further page is needed once those have arrived.
+    var hasAllPages = false
+    var readRounds = 0
+    /// The number of its entries for which the pages were loaded.
+    var countMax = Int.max
+
+    init(_ handle: RequestHandle, of transaction: TransactionID) {
+      self.handle = handle
+      self.transaction = transaction
+    }
+  }
+
+  /// Oldest first. Only the first ones, for which the window has places, load their pages.
+  var waiters: [Waiter] = []
+  /// For each admitted command that may be unapplied, the number of its batch (`ReplicaProposals.finishedBatches`).
+  var batches: Deque<UInt64> = []
+  var lastAdmittedAt = Instant.zero
+  /// The transaction of the last admitted command. Its last few intents are paced like the others.
+  var lastTransaction: TransactionID?
+  var patience: Patience
+
+  init(at now: Instant) { patience = Patience(at: now) }
+
+  /// Returns the number of transactions that have waiters, but at most `limit`.
+  func countTransactions(upTo limit: Int) -> Int {
+    var seen: [TransactionID] = []
+    for waiter in waiters where seen.count < limit && !seen.contains(waiter.transaction) {
+      seen.append(waiter.transaction)
+    }
+    return seen.count
+  }
+}
+
+/// Limits how long large work waits for a follower that the majority does not need: for 200 ms at a time, and for half of the time in
+/// the long run. It is a token bucket that fills while the work runs, and drains while it waits.
+struct Patience {
+  private static let creditMax: Int64 = 200_000_000
+
+  /// In nanoseconds. It is negative after a wait that was noticed late.
+  private var credit = creditMax
+  private var isWaiting = false
+  private var updatedAt: Instant
+
+  init(at now: Instant) { updatedAt = now }
+
+  /// Returns whether the work waits from now until the next call.
+  mutating func waits(if isFollowerLagging: Bool, at now: Instant) -> Bool {
+    let elapsed = Int64(clamping: (now - updatedAt).rawValue)
+    updatedAt = now
+    credit = isWaiting ? max(credit - elapsed, -Self.creditMax) : min(credit + elapsed, Self.creditMax)
+    isWaiting = isFollowerLagging && credit > 0
+    return isWaiting
+  }
+}
