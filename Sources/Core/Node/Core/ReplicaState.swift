@@ -119,6 +119,8 @@ struct ReplicaReads {
   var wantsLeaseUntil = Instant.zero
   /// The reads under a lease that have not been reported to the leader.
   var leasedReadCount: UInt32 = 0
+  /// The last commit index that the leader of the system shard has sent ahead of its heartbeat, for a feed.
+  var announcedCommit = LogIndex.zero
 }
 
 /// The state of `HistoryGC` for one replica.

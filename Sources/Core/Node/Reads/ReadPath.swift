@@ -270,7 +270,10 @@ final class ReadPath {
       return try mergeChunk(of: shard, replica, from: start)
     }
     if case .shard(let request) = operation { return try perform(replica, request) }
-    if case .changes(let request) = operation { return try changeReader.read(request, at: replica) }
+    if case .changes(let request) = operation {
+      if replica === system { announceCatalog() }
+      return try changeReader.read(request, at: replica)
+    }
     do throws(Rejection) {
       switch operation {
       case .listTables:
@@ -324,6 +327,16 @@ final class ReadPath {
     guard case .blocked(let other, let key) = response else { return Reply(response) }
     blocker = .transaction(other, key: key)
     return .staleRoute
+  }
+
+  /// Sends the system shard's commit index to its followers, unless they have been sent this one already.
+  ///
+  /// A feed's round waits until its node has the catalog version that the leader has reported. The follower would learn of the last
+  /// commit only with the next heartbeat, and the system shard commits a time mark every second (Docs/Decisions/0282).
+  @inline(never) private func announceCatalog() {
+    guard system.reads.announcedCommit < system.raft.commitIndex else { return }
+    system.reads.announcedCommit = system.raft.commitIndex
+    lane.tasks.soon { [self] in if system.isLeader { raftDriver.stepRaft(system, .commitUrgent) } }
   }
 
   /// Parses a get, lookup or scan with the local catalog, for a transaction's coordinator.

@@ -344,14 +344,16 @@ final class ShardClient {
   func refreshCatalog(until deadline: Instant, then done: @escaping Completion) {
     call(.latestVersion, until: deadline) { [self] reply in
       guard let version = reply.snapshot else { return done(reply.problem ?? .noQuorum) }
-      awaitCatalog(version, pause: .microseconds(250), until: deadline, then: done)
+      awaitCatalog(version, until: deadline, then: done)
     }
   }
 
+  private static let firstCatalogPause = Nanoseconds.microseconds(250)
   private static let catalogPauseMax = Nanoseconds.milliseconds(5)
 
   func awaitCatalog(
-    _ version: Timestamp, pause: Nanoseconds = catalogPauseMax, until deadline: Instant, then done: @escaping Completion
+    _ version: Timestamp, pause: Nanoseconds = firstCatalogPause, until deadline: Instant,
+    then done: @escaping Completion
   ) {
     guard lane.system.latestVersion < version else { return done(nil) }
     guard lane.now < deadline else { return done(.deadlinePassed(executed: false)) }

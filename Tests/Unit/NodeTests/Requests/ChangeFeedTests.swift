@@ -98,6 +98,32 @@ import Testing
     }
   }
 
+  /// The system shard commits every second while a feed runs, and its followers used to learn of that with the next heartbeat.
+  @Test func aRoundOnAFollowerDoesNotWaitForAHeartbeatOfTheSystemShard() throws {
+    let world = try world()
+    let harness = world.harness
+    let follower = try #require(harness.machines.firstIndex { !$0.node.isLeader })
+    var cursor = try #require(try world.execute(.feed(.open(FeedOptions(table: "t"))), at: follower).page?.next)
+    var waits = 0
+    for round in 0..<20 {
+      harness.pass(.milliseconds(5))
+      try world.execute(put(round, "a"))
+      // Any command of the system shard advances the catalog's version.
+      #expect(try world.execute(.pinSnapshot(owner: "ada", milliseconds: 100)).status == 201)
+      cursor.pollAt = .zero
+      cursor.checkpointAt = .zero
+      let id = harness.request(harness.machines[follower], .feed(.next(cursor)))
+      var ticks = 0
+      while harness.reply(id) == nil {
+        harness.pass(.milliseconds(5))
+        ticks += 1
+      }
+      if ticks > 2 { waits += 1 }
+      cursor = try #require(harness.reply(id)?.page?.next)
+    }
+    #expect(waits == 0)
+  }
+
   @Test func everyKindOfWriteAppearsWithItsNetEffect() throws {
     let world = try world()
     try world.execute(put(1, "old"))
