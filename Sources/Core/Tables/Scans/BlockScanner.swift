@@ -1,5 +1,6 @@
 import FSEncoding
 import FSPrimitives
+import FSSchema
 import FSStore
 
 /// Copies a snapshot's rows from the start of a range into a block, a leaf at a time.
@@ -231,7 +232,7 @@ struct BlockScanner {
       try isForward ? cursor.seek(atOrAfter: start) : cursor.seek(before: start)
     }
     var skipped = 0
-    while isOn {
+    leaves: while isOn {
       let run = try cursor.run(forward: isForward, bound: nil)
       for index in 0..<run.count {
         let tombstone = run[index].key
@@ -244,8 +245,15 @@ struct BlockScanner {
         let isBelow = row.order(range.lower.rest(1)) < 0
         let isAbove = row.order(range.upper.rest(1)) >= 0
         if isForward ? isAbove : isBelow { return nil }
-        // A seek can land on the tombstones of a row whose key is a prefix of the bound.
-        if isBelow || isAbove || !isNeeded && skipped == 1 { continue }
+        // A seek can land on the tombstones of a row whose key is a prefix of the bound, and that row can have any number.
+        if isBelow {
+          isOn = try prefixEnd([HistoryKey.deletedKind] + row).withBytes { (past) throws(PageMissing) in
+            try cursor.seek(atOrAfter: past)
+          }
+          skipped = 0
+          continue leaves
+        }
+        if isAbove || !isNeeded && skipped == 1 { continue }
         return [StateKey.rowKind] + row
       }
       isOn = try cursor.skip(run)

@@ -171,6 +171,10 @@ struct TransactionLookup {
           last = row
           if suffixBytes == 0 { completed = row }
           count += 1
+        } else if !range.isDescending {
+          // The row's key is a prefix of the lower bound, and the row can have any number of entries.
+          isOn = try cursor.seek(atOrAfter: prefixEnd([kind] + row.dropFirst()))
+          continue
         }
         isOn = range.isDescending ? try cursor.previous() : try cursor.next()
       }

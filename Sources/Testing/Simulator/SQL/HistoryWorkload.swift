@@ -3,7 +3,7 @@ import FSSQLTypes
 
 /// Reads hot rows in old snapshots, while their history grows beyond the page cache.
 ///
-/// Each update increments all rows of `hot`. They are wide, so a few hundred updates replace the whole cache, and each version of a
+/// Each update increments all rows of `hot`. They are wide, so fifty updates replace the whole cache, and each version of a
 /// row lies in another leaf.
 ///
 /// - A snapshot has the same rows however many versions have followed it, by key and in both orders.
@@ -16,7 +16,7 @@ final class HistoryWorkload {
   private var readerCount = 0
 
   static let table = "hot"
-  private static let rowCount = 12
+  private static let rowCount = 24
   static let schema = """
     create table if not exists hot (id integer primary key, n integer not null, padding text not null);
     insert into hot select id, 0, repeat('x', 3000) from generate_series(1, \(rowCount)) id on conflict do nothing
@@ -43,7 +43,7 @@ final class HistoryWorkload {
     readerCount += 1
     defer { readerCount -= 1 }
     let n = try connection.number("begin isolation level repeatable read; select n from hot where id = 1")
-    let goal = updateCount + (below(4) == 0 ? below(20) : 120 + below(120))
+    let goal = updateCount + (below(4) == 0 ? below(20) : 60 + below(50))
     // The statements keep the transaction from being idle.
     while updateCount < goal, clients.isActive {
       connection.sleep(.milliseconds(200))
