@@ -190,24 +190,33 @@ final class SpaceBudget {
   /// Whether this node rejects writes for lack of disk space.
   var lacksDiskSpace: Bool { shortage.map { $0 != .cap } == true }
 
-  /// Returns the number of intents that one command can resolve in the space that is left for deletes; at least one.
-  func resolvableIntents(at replica: Replica) -> Int {
+  /// Returns how many of `wanted` intents one command can resolve in the space that is left for deletes; at least one.
+  func resolvableIntents(upTo wanted: Int, at replica: Replica) -> Int {
+    let pagesPerIntent = prepareToCut(intents: wanted, at: replica)
     let pages = store.freeSpace
     let left =
       pages.totalForDeletes - loan.pagesLeftToOthers - pagesUnapplied - pages.lowest
       - CommandWriter.internalCommandPagesMax
-    let captured = replica.machine.totals.changes.isCapturing ? 2 * CommandWriter.capturedRowPages : 0
-    return max(1, left / (CommandWriter.resolvedIntentPages + captured))
+    return max(1, min(wanted, left / pagesPerIntent))
   }
 
-  /// Returns the number of rows of a transaction that one command can store in the space that is left; at least one.
-  func storableRows(of request: ShardRequest, at replica: Replica) -> Int {
+  /// Returns the number of rows of a transaction that one command can store in the space that is left; at least one. The result may
+  /// exceed `wanted`, the number of rows that the caller has.
+  func storableRows(of request: ShardRequest, wanted: Int, at replica: Replica) -> Int {
+    let pagesPerIntent = prepareToCut(intents: wanted, at: replica)
     let pages = store.freeSpace
     let left =
       pages.total - loan.pagesLeftToOthers - pagesUnapplied - pages.lowest - CommandWriter.internalCommandPagesMax
       - request.byteCount / 4_096
+    return max(1, left / pagesPerIntent - 1)
+  }
+
+  /// Brings the free space up to date for a command with this many intents, and returns the worst case of pages for each.
+  @inline(__always) private func prepareToCut(intents: Int, at replica: Replica) -> Int {
     let captured = replica.machine.totals.changes.isCapturing ? 2 * CommandWriter.capturedRowPages : 0
-    return max(1, left / (CommandWriter.resolvedIntentPages + captured) - 1)
+    let pagesPerIntent = CommandWriter.resolvedIntentPages + captured
+    if loan.isBorrowing { loan.refresh(forCommandPages: intents * pagesPerIntent, unapplied: pagesUnapplied) }
+    return pagesPerIntent
   }
 
   /// Returns whether a snapshot of this size would fill the page file without finishing, blocking writes to all tables.

@@ -82,6 +82,12 @@ final class DiskLoan {
     if need > held { settle(need: need) }
   }
 
+  /// Reads the state of the pool again if a command that needs `commandPages` would have to borrow. Other lanes may have borrowed since
+  /// the last request, and a command that is cut to fit the earlier pool would be rejected.
+  func refresh(forCommandPages commandPages: Int, unapplied: Int) {
+    if need(unapplied: unapplied, commandPages: commandPages) > held { settle(need: need(unapplied: unapplied)) }
+  }
+
   /// Borrows for a command that needs at most `commandPages`, and returns the result of `check`, which decides whether the
   /// command fits. If it does, the lane holds the pages until its log has been applied.
   func admit(commandPages: Int, unapplied: Int, check: () -> Problem?) -> Problem? {

@@ -3,6 +3,9 @@ import FSPrimitives
 import Testing
 
 import struct FSTables.ClusterVersion
+import struct FSTables.ShardRequest
+import enum FSTables.StateKey
+import struct FSTables.TransactionID
 import struct FSTables.VersionRange
 
 @testable import FSAPI
@@ -32,7 +35,7 @@ import struct FSTables.VersionRange
     var worlds: [Harness] = []
     private var nextKey = 0
 
-    init(_ count: Int, version: ClusterVersion = .third) throws {
+    init(_ count: Int, version: ClusterVersion = .third, retention: Nanoseconds = .zero) throws {
       ledger = Ledger(DiskLedger(laneCount: count, pages: count * Self.partPages))
       var limits = NodeLimits()
       (limits.compaction.interval, limits.compaction.pagesMin) = (.seconds(1), 32)
@@ -41,7 +44,7 @@ import struct FSTables.VersionRange
         resources.pagesMax = { _ in UInt32(Self.partPages) }
         resources.versions = { _ in VersionRange(version...VersionRange.release.newest) }
         resources.diskPool = { [ledger] _ in Access(ledger, lane: lane) }
-        worlds.append(try Harness(1, limits: limits, resources: resources))
+        worlds.append(try Harness(1, limits: limits, resources: resources, retention: retention))
       }
       for world in worlds {
         let machine = try world.elect()
@@ -88,6 +91,20 @@ import struct FSTables.VersionRange
         try #require(filePages.reduce(0, +) <= limit, "\(filePages)")
       }
       for lane in lanes { #expect(node(lane).shortage == .pages, "lane \(lane) of \(filePages)") }
+    }
+
+    /// Sends a request for a transaction without intents to the first shard of table `a` in each lane. No time passes, so no lane
+    /// reviews its loan between two of them. Returns the error of each.
+    func requestInAll(_ action: ([UInt8]) -> ShardRequest.Action) throws -> [Problem?] {
+      try worlds.map { world in
+        let node: Node = world.machines[0].node
+        let table = try #require(node.catalog.table(named: "a"))
+        let history = node.view(of: node.catalog.firstShard(of: table.id))?.totals.history
+        try #require(history?.isRetained == true, "only then does an intent count for its whole worst case")
+        let id = TransactionID(begin: Timestamp(1), coordinator: NodeID(1), user: "ada")
+        let request = world.request(world.machines[0], .shard(ShardRequest(id, action(StateKey.rowPrefix(table.id)))))
+        return try #require(world.reply(request)).problem
+      }
     }
 
     func restart(limit: Int) throws {
@@ -167,6 +184,26 @@ import struct FSTables.VersionRange
     #expect(lanes.node(0).pageFileQuota > 800)
     lanes.pass(.seconds(3))
     #expect(lanes.node(0).pageFileQuota < 400)
+  }
+
+  /// A search for a transaction's status sends these aborts.
+  @Test func abortsWithoutIntentsInAllLanesLeaveThePoolToOthers() throws {
+    let lanes = try Lanes(8, retention: .seconds(10))
+    lanes.pass(.seconds(3))
+    let before = (0..<8).map { lanes.node($0).pageFileQuota }
+    #expect(try lanes.requestInAll { .abort($0) }.allSatisfy { $0 == nil })
+    let borrowed = (0..<8).map { lanes.node($0).pageFileQuota - before[$0] }
+    #expect(borrowed.allSatisfy { $0 < 200 }, "a quarter of the pool is about 600 pages: \(borrowed)")
+  }
+
+  /// Each lane last saw the whole pool, and eight quarters of that do not fit.
+  @Test func simultaneousCommandsInAllLanesAreCutToFitWhatIsLeftOfThePool() throws {
+    let lanes = try Lanes(8, retention: .seconds(10))
+    lanes.pass(.seconds(3))
+    let before = lanes.node(0).pageFileQuota
+    let problems = try lanes.requestInAll { .resolve($0, committedAt: nil) }
+    #expect(problems.allSatisfy { $0 == nil }, "\(problems)")
+    #expect(lanes.node(0).pageFileQuota > before + 300, "the first lane takes its quarter")
   }
 
   @Test func aLaneReturnsWhatItPreallocatedForALargeCommandWhenAnotherNeedsIt() throws {

@@ -490,7 +490,7 @@ final class TransactionParticipant {
     switch request.action {
     case .stage(let run): return propose(run, countMax: stepSize, replica, handle, request)
     case .write(var write):
-      let countMax = min(stepSize, spaceBudget.storableRows(of: request, at: replica))
+      let countMax = min(stepSize, spaceBudget.storableRows(of: request, wanted: write.rowCount, at: replica))
       if write.part == nil {
         write.rows = Array(write.rows.prefix(countMax).prefix { replica.machine.owns($0.key) })
         request.action = .write(write)
@@ -515,9 +515,14 @@ final class TransactionParticipant {
       if request.preparedParts != nil, isDrained(id, from: replica) {
         return wait(replica, handle, id, writes[0].key, .drain)
       }
-      let fits = writes.count == 1 || writes.count <= 2 * spaceBudget.storableRows(of: request, at: replica)
+      // A row of a commit needs half the pages of an intent.
+      let halved = (writes.count + 1) / 2
+      let fits = writes.count == 1 || halved <= spaceBudget.storableRows(of: request, wanted: halved, at: replica)
       obstacle = fits ? held(by: id, in: replica).obstacleToCommit(writes, checks, in: replica.machine) : .spansShards
-    default: request.intentsMax = min(request.intentsMax, stepSize, spaceBudget.resolvableIntents(at: replica))
+    // A search for a transaction's status sends an abort to every shard, and nearly all of them have no intents to discard. If a write
+    // before it in the log stores some, `TransactionResolver` discards the rest.
+    case .abort where (try? replica.machine.participant(id, lane.store)) == nil: request.intentsMax = 1
+    default: request.intentsMax = spaceBudget.resolvableIntents(upTo: min(request.intentsMax, stepSize), at: replica)
     }
     if let obstacle { return client.respond(to: handle, with: obstacle) }
     if let lock = request.deferredLocks, !acquire(deferred: lock, replica, handle, for: id) { return }
@@ -557,7 +562,7 @@ final class TransactionParticipant {
       return client.respond(to: handle, with: .staged(RunResponse(replica.shard, count: 0, isBlocked: true)))
     }
     var request = request
-    let count = min(free, countMax, spaceBudget.storableRows(of: request, at: replica))
+    let count = min(free, countMax, spaceBudget.storableRows(of: request, wanted: min(free, countMax), at: replica))
     if count < run.entries.count {
       var part = run
       part.entries = run.entries.part(from: 0, countMax: count)
