@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSRaft
 import FSSchema
 import FSStore
 import FSTables
@@ -10,6 +11,7 @@ import FSTables
 struct ChangeReader {
   let lane: Lane
   let replicaSet: ReplicaSet
+  let raftDriver: RaftDriver
 
   /// Executes a read against the applied state. Throws if a page has to be loaded first.
   func read(_ request: ChangeRequest, at replica: Replica) throws(PageMissing) -> Reply {
@@ -26,13 +28,26 @@ struct ChangeReader {
     }
     switch try replica.machine.read(local, store: lane.store) {
     case .response(var response):
-      if replica === lane.system { response.catalogVersion = replica.latestVersion }
+      if replica === lane.system {
+        response.catalogVersion = replica.latestVersion
+        announceCommit(of: replica)
+      }
       let body = response.encoded
       if isScan { lane.budget.spend(.entries(bytes: body.count)) }
       return Reply(outcome: .result, body: body)
     case .blocked: return .staleRoute
     case .tooOld: return Reply(tooOld(request, at: replica))
     }
+  }
+
+  /// Sends the system shard's commit index to its followers, unless they have been sent this one already.
+  ///
+  /// A feed's round waits until its node has the catalog version that the leader has reported. The follower would learn of the last
+  /// commit only with the next heartbeat, and the system shard commits a time mark every second (Docs/Decisions/0282).
+  private func announceCommit(of system: Replica) {
+    guard system.reads.announcedCommit < system.raft.commitIndex else { return }
+    system.reads.announcedCommit = system.raft.commitIndex
+    lane.tasks.soon { [raftDriver] in if system.isLeader { raftDriver.stepRaft(system, .commitUrgent) } }
   }
 
   /// Returns the reply to a request to start capturing, or nil if that takes a command.

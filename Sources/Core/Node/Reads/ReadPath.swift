@@ -21,20 +21,18 @@ struct PartialRead {
 /// Invariants:
 /// - The read buffer has no snapshot timestamp between reads.
 /// - Timestamps that are waiting to be closed are listed in log order.
-/// - A read that is retried after a miss continues where it was (`ReadProgressAudit`).
 final class ReadPath {
   private let lane: Lane
   private let store: Store
   private let budget: TurnBudget
   private let system: Replica
   private let replicaSet: ReplicaSet
-  private let pageLoader: PageLoader
   private let activity: ShardActivity
   private let renderer: ReplyRenderer
   private let router: RequestRouter
   private let raftDriver: RaftDriver
   private let timestamps: TimestampClient
-  private let audit: ReadProgressAudit?
+  private let retries: ReadRetries
 
   private var reads = ReadWriter()
   /// Set by a read that has met an intent, until its caller has taken it.
@@ -49,16 +47,15 @@ final class ReadPath {
     budget = lane.budget
     system = lane.system
     self.replicaSet = replicaSet
-    self.pageLoader = pageLoader
     self.activity = activity
     self.renderer = renderer
     self.router = router
     self.raftDriver = raftDriver
     self.timestamps = timestamps
-    audit = ReadProgressAudit(store: lane.store, router: router)
+    retries = ReadRetries(lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, router: router)
   }
 
-  var changeReader: ChangeReader { ChangeReader(lane: lane, replicaSet: replicaSet) }
+  var changeReader: ChangeReader { ChangeReader(lane: lane, replicaSet: replicaSet, raftDriver: raftDriver) }
 
   /// Serves a read without entering it in the request table. Returns false if it waits for the budget, a page is missing, a staged batch is
   /// partly written, a transaction is in the way, the rows are in another shard, or the table is gone or fenced. A session
@@ -216,40 +213,12 @@ final class ReadPath {
     }
   }
 
-  /// Runs a read again after its page has arrived, or after it has yielded.
-  func retry(_ handle: RequestHandle) {
-    guard let audit else { return runRead(handle) }
-    audit.observe(handle) { runRead(handle) }
-  }
-
-  /// Continues a search for an old version from the task queue. Only this renews the budget of a shard's searches, so the turn's
-  /// budget accounts for all their steps.
-  private func continueSearch(of handle: RequestHandle, in shard: ShardID) {
-    let stage = RequestStage.waitingForTurn(isReadable: true)
-    router.setStage(stage, of: handle)
-    lane.tasks.inBackground { [self] in
-      guard router.requests[handle]?.stage == stage else { return }
-      replicaSet.replica(shard)?.machine.versionSearches?.renewBudget()
-      retry(handle)
-      lane.budget.spend(rows: VersionSearches.budgetSteps / Self.searchStepsPerRow)
-    }
-  }
-
-  /// The steps along a version chain that cost as much as reading one row for a transaction.
-  private static let searchStepsPerRow = 8
+  /// Runs a read again after its page has arrived.
+  func retry(_ handle: RequestHandle) { retries.retry(handle) { runRead(handle) } }
 
   /// Retries a read when it can continue after `missing`, which may be a yield.
   func waitForPage(_ missing: PageMissing, _ handle: RequestHandle) {
-    let shard = router.requests[handle]?.shard ?? system.shard
-    let user = PageUser.shard(shard)
-    if !missing.isYield { pageLoader.load(missing, for: user) }
-    let ahead = store.takeReadAhead()
-    for page in ahead { pageLoader.load(page, for: user) }
-    guard !missing.isYield else { return continueSearch(of: handle, in: shard) }
-    // Pages arrive roughly in order. Waiting for the last one makes the read run once per group of pages, not per page.
-    let awaited = (ahead.last ?? missing).page
-    router.setStage(.waitingForPage(awaited), of: handle)
-    pageLoader.add(handle, to: awaited)
+    retries.wait(for: missing, handle) { [self] in runRead(handle) }
   }
 
   // MARK: - Execution
@@ -270,10 +239,7 @@ final class ReadPath {
       return try mergeChunk(of: shard, replica, from: start)
     }
     if case .shard(let request) = operation { return try perform(replica, request) }
-    if case .changes(let request) = operation {
-      if replica === system { announceCatalog() }
-      return try changeReader.read(request, at: replica)
-    }
+    if case .changes(let request) = operation { return try changeReader.read(request, at: replica) }
     do throws(Rejection) {
       switch operation {
       case .listTables:
@@ -327,16 +293,6 @@ final class ReadPath {
     guard case .blocked(let other, let key) = response else { return Reply(response) }
     blocker = .transaction(other, key: key)
     return .staleRoute
-  }
-
-  /// Sends the system shard's commit index to its followers, unless they have been sent this one already.
-  ///
-  /// A feed's round waits until its node has the catalog version that the leader has reported. The follower would learn of the last
-  /// commit only with the next heartbeat, and the system shard commits a time mark every second (Docs/Decisions/0282).
-  @inline(never) private func announceCatalog() {
-    guard system.reads.announcedCommit < system.raft.commitIndex else { return }
-    system.reads.announcedCommit = system.raft.commitIndex
-    lane.tasks.soon { [self] in if system.isLeader { raftDriver.stepRaft(system, .commitUrgent) } }
   }
 
   /// Parses a get, lookup or scan with the local catalog, for a transaction's coordinator.
@@ -597,7 +553,7 @@ final class ReadPath {
 
   func checkInvariants() {
     precondition(reads.snapshot == nil && blocker == nil, "nothing is left from an earlier read")
-    audit?.checkInvariants()
+    retries.checkInvariants()
   }
 
   func checkInvariants(of replica: Replica) {
