@@ -61,6 +61,9 @@ import Testing
       )
         == "0107" + "07000000" + "00010000" + "0201000000000000")
     #expect(
+      hex(try command { (writer) throws(Rejection) in writer.advance(elapsed: 7, retention: 256, startsCuts: true) })
+        == "0107" + "07000000" + "00010000" + "0000000000000000" + "01")
+    #expect(
       hex(try command { (writer) throws(Rejection) in try writer.pin(owner: "ab", milliseconds: 256) })
         == "0109" + "00010000" + "026162")
     #expect(

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import FSStore
 import Testing
@@ -106,6 +107,14 @@ import Testing
     let cold = try HotRow(cutsChains: true)
     for number in 0..<1000 { _ = try cold.shard.put(cold.table, "k\(number / 2)", #"{"v":"x"}"#) }
     for row in [uncut, cold] { #expect(!row.shard.entries().contains { $0.key[0] == HistoryKey.deletedKind }) }
+  }
+
+  @Test func theTotalsRecordThatChainsAreCut() throws {
+    let totals = try HotRow(cutsChains: true).shard.machine.totals
+    var writer = ByteWriter()
+    totals.encode(into: &writer)
+    #expect(writer.bytes[16] == 0b11)
+    #expect(try decode(writer.bytes) { (reader) throws(DecodeError) in try ShardTotals(from: &reader) } == totals)
   }
 
   /// A batch may cut a row's chain, and then change or delete the row again.
