@@ -54,7 +54,7 @@
 //     Prefetch                                                       CommandPrefetch
 //     Reads                                                          RowReader, DirectReader, SnapshotReader
 //     Catalog        TableCommands, MembershipCommands, SystemRows
-//     MVCC           VersionWriter, HistoryCollector, PinCommands    Snapshot
+//     MVCC           VersionWriter, HistoryCollector, PinCommands    Snapshot, VersionSearches
 //     Idempotency    IdempotentWrites                                IdempotencyReader
 //     Batches        StagedBatchCommands
 //     Transactions   TransactionCommands, TransactionEntryWriter,    TransactionReader, TransactionLookup
