@@ -229,10 +229,11 @@ final class BystanderRun {
   /// Waits until intents are resolved, dropped tables are purged, old versions are collected, and pages are freed.
   func waitForLeftoverWork(_ connection: SQLConnection) throws(SQLError) {
     try wait(connection) { unfinishedWork == nil }
-    // The bystander keeps producing old versions, so only those up to now must be gone.
+    // The bystander keeps producing old versions, so only those up to now must be gone. A pin holds them for minutes,
+    // but a backup produces none.
     let end = replicas.map(\.latestVersion).max() ?? .zero
     try wait(connection) {
-      replicas.allSatisfy { $0.totals.history.records == 0 || $0.totals.history.horizon >= end }
+      replicas.lazy.map(\.totals.history).allSatisfy { $0.records == 0 || $0.horizon >= end || $0.isHeld }
         && unfinishedWork == nil && world.now > readsEndAt + Self.quietTime
     }
   }
