@@ -316,7 +316,8 @@ package final class Node {
       failover: failover,
       resharding: ReshardingAdmission(
         lane: lane, router: router, writePath: writePath, placementAdvisor: placementAdvisor,
-        participant: transactions.participant, lockDrain: lockDrain, splitCopier: splitCopier),
+        participant: transactions.participant, lockDrain: lockDrain, splitCopier: splitCopier,
+        pageLoader: pageLoader, pacer: pacer),
       clientLeases: clientLeases, retention: retentionAdmission)
     peerDispatcher = PeerDispatcher(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, peerRelay: peerRelay, fencing: fencing,

@@ -39,6 +39,9 @@ package struct PlacementSettings: Sendable {
   package var splitLoad: UInt64 = 10_000
   /// The shards of a large table grow beyond `splitBytes`, so that each node leads between this many and twice as many.
   package var shardsPerNode: UInt64 = 4
+  /// The size of the parts in which a split counts its rows, in percent of that limit. A part can then grow by half before it is
+  /// split, and two parts exceed the limit.
+  package var partPercent: UInt64 = 67
   /// One in this many requests of a busy shard is sampled to find its split key. It is a power of two.
   package var loadSamplePeriod: UInt32 = 16
   /// The shard of an SQL database is divided only beyond this size, or when its lane has been saturated for this long. Without a

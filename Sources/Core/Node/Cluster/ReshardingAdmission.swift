@@ -1,10 +1,11 @@
 import FSAPI
 import FSPrimitives
 import FSSchema
+import FSStore
 import FSTables
 
 /// Proposes the command of a split, a detach or a merge when it can abort no transaction (Docs/Decisions/0113), and
-/// will block the shard only briefly (Docs/Decisions/0190).
+/// will block the shard only briefly (Docs/Decisions/0190). Its pages are loaded first (Docs/Decisions/0285).
 ///
 /// A request waits for `LockDrain.renewalTime` at most. Its job then learns what it waits for, and repeats it unless the job has
 /// been cancelled.
@@ -18,10 +19,18 @@ final class ReshardingAdmission {
   private let participant: TransactionParticipant
   private let lockDrain: LockDrain
   private let splitCopier: SplitCopier
+  private let pageLoader: PageLoader
+  private let pacer: BulkPacer
+
+  /// How often a command that waits for pages is looked at.
+  private static let pageInterval = Nanoseconds.milliseconds(1)
+  /// A command with less time than this left is proposed without waiting, so that its job advances in any case.
+  private static let proposalTime = Nanoseconds.seconds(1)
 
   init(
     lane: Lane, router: RequestRouter, writePath: WritePath, placementAdvisor: PlacementAdvisor,
-    participant: TransactionParticipant, lockDrain: LockDrain, splitCopier: SplitCopier
+    participant: TransactionParticipant, lockDrain: LockDrain, splitCopier: SplitCopier,
+    pageLoader: PageLoader, pacer: BulkPacer
   ) {
     self.lane = lane
     self.router = router
@@ -30,6 +39,8 @@ final class ReshardingAdmission {
     self.participant = participant
     self.lockDrain = lockDrain
     self.splitCopier = splitCopier
+    self.pageLoader = pageLoader
+    self.pacer = pacer
   }
 
   /// Handles a job's request on the shard's leader.
@@ -38,6 +49,9 @@ final class ReshardingAdmission {
     let checked: SplitMergeCommand
     do throws(Rejection) { checked = try placementAdvisor.checked(command, replica) } catch {
       return router.finish(handle, Reply(Problem(error, of: request.operation)))
+    }
+    if lane.now + Self.proposalTime < request.deadline, let delay = delay(of: checked, at: replica) {
+      return hold(handle, for: delay)
     }
     // A standby's writers take no locks. `TransactionParticipant.drain` holds them back once the command has been rejected.
     guard !lane.catalog.isFenced, let change = change(by: checked, in: replica) else {
@@ -55,6 +69,22 @@ final class ReshardingAdmission {
       router.requests[handle]?.stage.isProposed == true
     }
     if lockDrain.awaitsLoad(in: replica) { participant.drain(replica) }
+  }
+
+  /// Requests the command's missing pages. Returns how long the command should stay out of the log, or nil if it can be proposed.
+  private func delay(of command: SplitMergeCommand, at replica: Replica) -> Nanoseconds? {
+    let pages = lane.store.mayMissPages ? replica.machine.missingPages(for: command, store: lane.store) : []
+    for page in pages { pageLoader.load(page, for: .shard(replica.shard)) }
+    guard pages.isEmpty else { return Self.pageInterval }
+    guard case .tally = command.step else { return nil }
+    return pacer.admitsNextCommand(at: replica) ? nil : BulkPacer.retryInterval
+  }
+
+  private func hold(_ handle: RequestHandle, for delay: Nanoseconds) {
+    router.setStage(.waitingForPacer, of: handle)
+    lane.tasks.at(lane.now + delay) { [router] in
+      if router.requests[handle]?.stage == .waitingForPacer { router.route(handle) }
+    }
   }
 
   /// Returns the reply to a split or a detach whose new shard still lacks some old versions and records. The job repeats the command.

@@ -13,12 +13,14 @@ struct ShardSizePolicy {
 
   /// Returns the size of the rows at which a shard of the table is split. A call costs O(n) in the table's shards.
   ///
-  /// - Parameter shardBytes: The size of the shard in question. Shards that have not reported since this node's start are assumed to
-  ///   be as large, so that a restart splits nothing.
+  /// - Parameter shardBytes: The size of the shard in question. Shards that have not reported since their last split, or since this
+  ///   node's start, are assumed to be as large. A lack of reports then splits nothing.
   func splitBytes(of table: TableID, shardBytes: UInt64) -> UInt64 {
     var tableBytes: UInt64 = 0
-    for record in lane.catalog.shards(of: table) where !record.isPending {
-      tableBytes += replicaSet.replica(record.id)?.place.report?.bytes ?? shardBytes
+    for record in lane.catalog.shards(of: table) {
+      let report = replicaSet.replica(record.id)?.place.report
+      let isKnown = record.isPending || report?.epoch == record.span.epoch
+      tableBytes += max(report?.bytes ?? 0, isKnown ? 0 : shardBytes)
     }
     return lane.settings.placement.splitBytes(
       tableBytes: tableBytes, nodes: lane.system.raft.configuration.voters.count)
@@ -31,7 +33,6 @@ struct ShardSizePolicy {
       lane.catalog.table(table)?.description.autoSplits == true
     else { return nil }
     let limit = splitBytes(of: table, shardBytes: replicaSet.replica(shard)?.place.report?.bytes ?? 0)
-    // One part can grow by half before it is split, and two exceed the limit.
-    return min(max(1, limit / 3 * 2), 1 << 50)
+    return max(1, min(limit, 1 << 50) * lane.settings.placement.partPercent / 100)
   }
 }

@@ -202,6 +202,11 @@ import FSStore
 
   package func endSplitCopy() { splitCopy = nil }
 
+  /// Returns pages that the command is going to miss. The caller loads them, and calls again until there are none.
+  package func missingPages(for command: SplitMergeCommand, store: Store) -> [PageMissing] {
+    SpanPrefetch.missingPages(for: command, in: ShardView(state: state, store: store))
+  }
+
   /// Returns the missing pages that the next few tally commands will need. They are known before those commands arrive.
   package func missingPagesAheadOfTally(_ store: Store) -> [PageMissing] {
     state.tally?.missingPagesAhead(in: ShardView(state: state, store: store)) ?? []

@@ -18,7 +18,6 @@ struct CommandPrefetch {
 
   /// The leaves that one command reads at most when it removes a range: rows of a dropped table, changes or records.
   private static let leavesPerRangeDeletion = 24
-  private static let pagesPerSpanCommand = 64
   /// The leaves of intents that a sweep reads with the largest `ShardRequest.intentsMax`.
   private static let leavesPerSweep = 18
 
@@ -59,9 +58,8 @@ struct CommandPrefetch {
       case .capture: addRangeDeletion(kind: ChangeKey.kind, leaves: Self.leavesPerRangeDeletion)
       case .sharedTable: addPurgedRows()
       case .splitOrMerge:
-        for page in SpanPrefetch.missingPages(for: reader, in: applied, limit: Self.pagesPerSpanCommand) {
-          pages.add(page)
-        }
+        guard let command = try? SplitMergeCommand(from: &reader) else { return }
+        for page in SpanPrefetch.missingPages(for: command, in: applied) { pages.add(page) }
       default: break
       }
     } catch { pages.add(hiding: error) }

@@ -219,6 +219,8 @@ extension Simulation {
     settings.limits.mergeEntriesMax = 8
     settings.placement.splitBytes = traits.splitBytes
     settings.placement.databaseBytesMax = traits.splitBytes
+    // With small parts, every split leaves inherited tallies, which then follow writes and faults until their shards have grown.
+    if traits.splitBytes > 1, options.seed % 3 > 0 { settings.placement.partPercent = 8 }
     if traits.hasMinimalLoadThresholds { settings.placement.minimizeLoadThresholds() }
     // Small steps make a tally overlap with writes and faults.
     settings.limits.tallyStepBytes = options.seed % 3 == 0 ? 64 << 10 : 4 << 10
