@@ -113,4 +113,31 @@ import Testing
     expected += stored
     #expect(try record.encoded() == expected && ReplicaRecord(decoding: expected) == record)
   }
+
+  @Test func aTallyWithPartsHasItsGoldenBytes() throws {
+    func number(_ value: UInt8) -> [UInt8] { [value, 0, 0, 0, 0, 0, 0, 0] }
+    func numbers(_ values: UInt8...) -> [UInt8] { values.flatMap(number) }
+    let start: [UInt8] = [5, 0x20, 0, 0, 0, 101]
+    let command = SplitMergeCommand(.tally(from: [0x20, 0, 0, 0, 101], goal: 2, partBytes: 9), epoch: 3)
+    var writer = ByteWriter()
+    command.encode(into: &writer)
+    #expect(writer.bytes == Array([number(3), [7], number(2), start, number(9)].joined()))
+    #expect(
+      try decode(writer.bytes) { (reader) throws(DecodeError) in try SplitMergeCommand(from: &reader) } == command)
+
+    var record = ReplicaRecord(
+      appliedIndex: .zero, appliedTerm: .zero, totals: ShardTotals(), configurationIndex: .zero,
+      configuration: Harness.initialVoters(1), hardState: .init())
+    var expected = record.encoded()
+    expected[expected.count - 10] = 6
+    // A complete tally of five rows, of which two are at or after the key 7. It follows 8 more commands.
+    let fields: [[UInt8]] = [
+      start, [5, 0x20, 0, 0, 0, 102], numbers(5, 50, 6, 0), number(9), [1], [1, 7], numbers(2, 20, 4), [8, 0, 0, 0],
+    ]
+    let stored = Array(fields.joined())
+    record.tally = try decode(stored) { (reader) throws(DecodeError) in try SplitTally(from: &reader, hasParts: true) }
+    #expect(record.tally?.middleKey == [7] && record.tally?.countedBytes == 50)
+    expected += stored
+    #expect(try record.encoded() == expected && ReplicaRecord(decoding: expected) == record)
+  }
 }

@@ -93,6 +93,8 @@ final class Harness {
     var losesPageReads = false
     /// The largest number of page reads issued in one turn.
     var pageReadsPerTurnMax = 0
+    /// The number of turns that have issued page reads.
+    var pageReadRounds = 0
     /// Whether further turns would run requests that wait for the budget.
     var hasBackgroundTasks: Bool { node.lane.tasks.hasBackgroundTasks && node.failure == nil && !node.lane.isClosing }
     /// The number of log reads performed.
@@ -306,6 +308,7 @@ final class Harness {
     for effect in effects.journal { performJournal(effect, machine) }
     for effect in effects.checkpoint { performCheckpoint(effect, machine) }
     machine.pageReadsPerTurnMax = max(machine.pageReadsPerTurnMax, effects.pageReads.count)
+    if !effects.pageReads.isEmpty { machine.pageReadRounds += 1 }
     for read in effects.scrubReads { performScrub(read, machine) }
     for read in effects.pageReads where !machine.losesPageReads {
       let start = Int(read.fileOffset)
