@@ -232,18 +232,18 @@ private let smallCases = [
 
   /// The values of 1,000 rows take 100 MB.
   @Test(arguments: [
-    "repeat('x', 100000) || g", "(select string_agg(repeat('x', 50000), g::text) from generate_series(1, 2))",
+    "repeat('x', 100000) || g", "(select string_agg(repeat('x', n), g::text) from generate_series(50000, 50001) n)",
   ])
   func aBatchOfComputedValuesIsLimitedByBytes(value: String) {
     let node = MemoryNode(memoryBytes: 32 << 20)
-    let rows = "select g, \(value) as text from generate_series(1, 1100) g offset 0"
-    let query = "select count(*), sum(g) from (\(rows)) s where replace(text, 'x', '') = g::text"
-    #expect(node.run(query) == ["1100|605550"])
+    let rows = "select g, \(value) as text from generate_series(1, 1100) g limit 2000"
+    let query = "select count(*), sum(g), sum(octet_length(text)) / 1000000 from (\(rows)) s"
+    #expect(node.run(query) == ["1100|605550|110"])
     #expect(node.engine.reservedBytes == 0)
   }
 
   @Test func theValuesOfASubqueryCountAgainstTheMemory() {
-    let value = "(select string_agg(repeat('x', 50000), g::text) from generate_series(1, 2))"
+    let value = "(select string_agg(repeat('x', n), g::text) from generate_series(50000, 50001) n)"
     let query = "select count(*) from generate_series(1, 1000) g where \(value) <> ''"
     #expect(MemoryNode(memoryBytes: 32 << 20).run(query) == ["ERROR 53200"])
   }

@@ -11,6 +11,8 @@ import time
 import unittest
 
 import marks
+import postgres
+from client import Database
 from cluster import FILESTORED, Cluster
 from ledger import Ledger
 
@@ -249,3 +251,16 @@ class LimitedMemory(MemoryCase):
         self.assertIn(ROWS, [replica["rows"] for replica in self.cluster.replicas(1)["n3"].values()])
         peaks = [int(read(f"/proc/{process.pid}/status").split("VmHWM:")[1].split()[0]) >> 10 for process in self.cluster.processes.values()]
         print(f"[peak resident memory: {json.dumps(peaks)} MiB] ", end="", file=sys.stderr)
+
+
+class LargeValues(unittest.TestCase):
+    def test_an_insert_of_computed_values_stays_within_the_budget(self):
+        """The values take more than the whole budget, and their rows would fit into one batch."""
+        cluster = Database(self.addCleanup, dict.fromkeys(NODES, {"FILESTORED_MEMORY": "256MiB"})).cluster
+        with postgres.connect(cluster) as session:
+            session.execute("create table documents (id int primary key, body text)")
+            session.execute("""insert into documents select g, (select string_agg(repeat('x', n), g::text) from generate_series(99991, 100000) n)
+                               from generate_series(1, 300) g""")
+            self.assertEqual(session.execute("select count(*), max(length(body)) from documents where id > 298").fetchone(), (2, 999982))
+        status = dict(line.split(":", 1) for line in read(f"/proc/{cluster.processes[1].pid}/status").splitlines())
+        self.assertLess(int(status["VmHWM"].split()[0]) << 10, LIMIT)

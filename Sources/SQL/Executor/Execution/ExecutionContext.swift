@@ -282,6 +282,18 @@ package final class ExecutionContext: WriteContext, SortContext {
     return try body()
   }
 
+  /// Runs the operators of a subquery. They release their own intermediate values after each batch, and leave those of the enclosing
+  /// expression charged.
+  @inline(__always) func runningSubquery<Result>(_ body: () throws -> Result) rethrows -> Result {
+    let enclosingScratch = scratch.take()
+    let enclosingDepth = exchange(&evaluationDepth, with: 0)
+    defer {
+      scratch = enclosingScratch
+      evaluationDepth = enclosingDepth
+    }
+    return try body()
+  }
+
   /// Stops paying for intermediate values, unless an enclosing expression still has some.
   @inline(__always) func releaseScratch() { if evaluationDepth == 0 { scratch?.releaseAll() } }
 }

@@ -73,7 +73,7 @@ final class CompiledSubquery: ExecutionCache {
     if !isRegistered { context.register(self) }
     isRegistered = true
     let memory = MemoryReservation(context.environment.memory)
-    let result = SubqueryResult(try run(charging: memory), memory)
+    let result = SubqueryResult(try context.runningSubquery { try run(charging: memory) }, memory)
     if subquery.usesPerRow > 1 { shared = (result, subquery.usesPerRow - 1) }
     // In a statement that runs row by row, even a stable function can give another result for the next row.
     if outer.isEmpty
