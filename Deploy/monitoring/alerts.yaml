@@ -117,6 +117,16 @@ groups:
           summary: 'A follower of {{ $labels.instance }} is {{ $value }} log entries behind.'
           runbook_url: Docs/Operating/Runbooks.md#filestorereplicationlag
 
+      # The cause can change while the delay lasts, and would restart a `for`. The second operand therefore has the duration.
+      - alert: FileStoreApplyDelayed
+        expr: |
+          filestore_apply_lasting_delay_seconds > 0
+          and on (cluster, instance) min_over_time((max by (cluster, instance) (filestore_apply_lasting_delay_seconds))[3m:30s]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} applies committed entries {{ $value | humanizeDuration }} late. Work: {{ $labels.work }}, which waits for {{ $labels.resource }}. `fscluster status` names the table.'
+          runbook_url: Docs/Operating/Runbooks.md#filestoreapplydelayed
+
       - alert: FileStoreJobStuck
         expr: |
           max by (cluster) (filestore_oldest_job_id > 0)

@@ -1,4 +1,7 @@
+import FSNode
 import FSPrimitives
+import FSTables
+import Logging
 import Testing
 
 @testable import FSServer
@@ -46,6 +49,27 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     // A deadline in the past means that the loop did not want to sleep.
     let stall = detector.beginTurn(at: at(5036), due: .zero) { .zero }
     #expect(stall?.activity == .phase(.wait) && stall?.duration == .milliseconds(30) && stall?.cause == .offCPU)
+  }
+
+  @Test mutating func aTurnIsNotChargedForTimeOffTheCPU() {
+    _ = turn([(.phase(.endOfTurn), 8)], cpu: 50...52)
+    _ = turn(from: 200, [(.phase(.output), 8)], cpu: 52...53)
+    let times = detector.turnTimes
+    #expect(times.histogram.count == 2 && times.histogram.sum == 3_000_000)
+    #expect(
+      times.overGoal.map(\.activity) == [.phase(.endOfTurn)] && times.overGoal.map(\.cpuTime) == [.milliseconds(2)])
+  }
+
+  /// A turn of 0.2 ms and 0.5 ms of polling precede one that lasts for 5 ms and computes for 0.8 ms.
+  @Test mutating func aTurnIsNotChargedForEarlierTurnsOrPolling() {
+    let start = at(100)
+    _ = detector.beginTurn(at: start, due: .never) { .zero }
+    _ = detector.endTurn(at: start + .microseconds(200)) { .microseconds(200) }
+    _ = detector.beginTurn(at: start + .microseconds(700), due: .never, polled: .microseconds(500)) {
+      .microseconds(700)
+    }
+    _ = detector.endTurn(at: start + .microseconds(5700)) { .microseconds(1500) }
+    #expect(detector.turnTimes.histogram.sum == 1_000_000 && detector.turnTimes.overGoal.isEmpty)
   }
 
   @Test mutating func shortTurnsRarelyReadTheCPUTime() {
@@ -97,5 +121,50 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     #expect(history.recent(at: at(61_100)).isEmpty)
     for step in UInt64(0)..<200 { _ = record(at: 2000 + 100 * step, 100) }
     #expect(history.recent(at: at(30_000)).count == StallHistory.recentMax)
+  }
+}
+
+@Suite struct ApplyDelayMonitorTests {
+  private var monitor = ApplyDelayMonitor()
+  private var second: UInt64 = 100
+
+  /// Takes a sample each second. Nil stands for one without a backlog.
+  private mutating func observe(_ samples: [CommandSummary.Work?], age: Nanoseconds = .milliseconds(500)) {
+    let log = Logger(label: "") { _ in SwiftLogNoOpLogHandler() }
+    for work in samples {
+      second += 1
+      let backlog = work.map {
+        ApplyBacklog(
+          shard: ShardID(7), isLeader: true, database: "shop", age: age, entryCount: 3,
+          cause: ApplyBacklog.Cause(work: $0, resource: .pageReads, table: "orders"))
+      }
+      monitor.observe(backlog.map { [$0] } ?? [], at: at(1000 * second), log: log)
+    }
+  }
+
+  private var reported: String { monitor.json.map { String(decoding: $0, as: UTF8.self) }.joined() }
+
+  @Test mutating func aDelayIsReportedFromFiveSecondsUntilItHasEnded() {
+    observe([.resolve, .resolve, nil, nil, .resolve])
+    #expect(reported.isEmpty)
+    observe([.resolve])
+    #expect(reported.contains(#""duration_ms":5500"#) && reported.contains(#""table":"orders""#))
+    observe([nil, nil])
+    #expect(!reported.isEmpty)
+    observe([nil])
+    #expect(reported.isEmpty)
+  }
+
+  @Test mutating func theMostFrequentCauseIsBlamed() {
+    observe([.write, .resolve, .resolve, .resolve, .resolve, .write])
+    #expect(reported.contains(#""work":"resolve""#))
+    var page = Exposition()
+    monitor.addMetrics(to: &page)
+    #expect(String(decoding: page.bytes, as: UTF8.self).contains(#"{work="resolve",resource="page-reads"} 0.5"#))
+  }
+
+  @Test mutating func oneOldBacklogAfterASuspensionIsNotReported() {
+    observe([.write], age: .seconds(60))
+    #expect(reported.isEmpty)
   }
 }

@@ -55,6 +55,21 @@ import Testing
     #expect(found.count == count && found.allSatisfy { $0.hasPrefix("Database shop has \(gibibytes) GiB in shard 7.") })
   }
 
+  @Test func aDelayInApplyingNamesItsWorkAndLeadersComeFirst() throws {
+    let delays = """
+      [{"shard":9,"role":"follower","table":"events","work":"new","resource":"disk-space","delay_ms":60000,"entries":9,"duration_ms":60000},
+       {"shard":7,"role":"leader","colocation":"shop","table":"orders","work":"resolve","resource":"page-reads","delay_ms":700,"entries":6,
+        "duration_ms":240000}]
+      """
+    #expect(
+      try causes(["apply_delays": delays]) == [
+        "n1 is 700 ms behind in applying the log of shard 7 of database shop, and has been behind for 4 min. It is resolving a large "
+          + "committed transaction in table orders, and waits for page reads. n1 leads the shard, so its reads and writes wait.",
+        "n1 is 60 s behind in applying the log of shard 9 of table events, and has been behind for 60 s. It is applying other "
+          + "commands, and waits for disk space. n1 is a follower, which cannot serve reads or take over promptly.",
+      ])
+  }
+
   @Test func aReplicationSlotIsNamedAsInSQL() throws {
     let backlogs = """
       [{"subscription":"fs_slot_1","owner":"replication slot s","bytes":99,"bytes_max":100,"dropped_tables":0,"dropped_ms":0}]

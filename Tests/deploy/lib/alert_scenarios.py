@@ -39,6 +39,7 @@ def healthy(node):
         "disk_data_bytes": 7 * GIB, "disk_available_bytes": 3 * GIB, "process_resident_memory_bytes": 30 * GIB,
         "memory_budget_bytes": 32 * GIB, 'memory_budget_part_bytes{part="working"}': 3 * GIB,
         'memory_budget_part_bytes{part="pages"}': 29 * GIB, 'limit_exhausted{limit="connections"}': 0,
+        'apply_lasting_delay_seconds{work="none",resource="none"}': 0,
         'lost_consumers{kind="slot"}': 0, 'lost_consumers{kind="backup"}': 0,
         'certificate_expiry_timestamp_seconds{certificate="node"}': 30 * DAY,
         **{f'links_open{{peer="n{peer}"}}': 1 for peer in NODES if peer != node}}
@@ -71,6 +72,8 @@ def unscraped(*nodes):
 WITHOUT_N3 = on((1, 2), {'links_open{peer="n3"}': constant(0), "shards_led": constant(15)})
 NO_LEADER = {"ready": constant(0), "shards_led": constant(0), "replicas_without_leader": constant(30),
              'http_responses_total{class="5xx"}': per_second(100)}
+RESOLVING = 'apply_lasting_delay_seconds{work="resolve",resource="page-reads"}'
+COLLECTING = 'apply_lasting_delay_seconds{work="garbage-collection",resource="page-reads"}'
 EXPIRY = 'certificate_expiry_timestamp_seconds{certificate="node"}'
 
 # The name of each scenario, its changes to the healthy series (None removes one), and all alerts that fire at the end.
@@ -100,6 +103,8 @@ SCENARIOS = [
     ("a name does not resolve", on([1], {"dns_lookup_failures_total": per_second(1)}), ["DNSLookupsFailing"]),
     ("an election every minute", on(NODES, {'raft_term{shard="1"}': f"2+1x{MINUTES}"}), ["FrequentElections"]),
     ("a follower lags", on([1], {"replication_lag_entries": constant(50_000)}), ["ReplicationLag"]),
+    ("applying is briefly delayed", on([1], {RESOLVING: last(1, 2, before=0)}), []),
+    ("applying is delayed by changing causes", on([1], {RESOLVING: "2 0 " * 41, COLLECTING: "0 2 " * 41}), ["ApplyDelayed"]),
     ("jobs follow each other", on(NODES, {"oldest_job_id": f"7+1x{MINUTES}"}), []),
     ("a job does not end", on(NODES, {"oldest_job_id": constant(7)}), ["JobStuck"]),
     ("a node has been joining for 30 minutes", on(NODES, {"membership_changing": last(30, 1, before=0)}), []),
