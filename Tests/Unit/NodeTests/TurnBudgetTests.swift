@@ -58,12 +58,38 @@ import Testing
 
   @Test func smallCommandsWithManyChangesAreAppliedOverSeveralTurns() throws {
     let world = try World { $0.turnWork = .changes(100) }
-    #expect(world.run([begin, .lock(world.keys(0..<600), SessionLock(.update)), world.deletions(0..<600)]))
-    world.harness.start([.storeWrites], in: SessionID(1), on: world.machine)
+    for first in [100, 200] { _ = world.harness.begin(world.machine, ShardTests.World.batch(first..<first + 100)) }
     world.harness.settle()
-    #expect(world.machine.node.hasMoreToApply)
+    #expect(world.machine.node.hasMoreToApply && world.rowCount == 200)
     world.harness.pass(.milliseconds(100))
-    #expect(world.run([.commit]) && world.rowCount == 0)
+    #expect(world.rowCount == 300)
+  }
+
+  /// A large request has used this turn's allowance. The lock of session 0 holds up session 2, and that of session 1 holds up nothing.
+  @Test func aTransactionThatHoldsUpAnotherIsNotDeferred() throws {
+    let world = try World { $0.turnWork = .rows(100) }
+    func lock(_ keys: Range<Int64>) -> SessionCall { .lock(world.keys(keys), SessionLock(.update)) }
+    #expect(world.run([begin, lock(0..<1)], by: 0) && world.run([begin, lock(1..<2)], by: 1))
+    #expect(!world.run([begin, lock(0..<1)], by: 2))
+    world.machine.node.budget.spendInBackground(.rows(100))
+    world.harness.start([lock(100..<120)], in: SessionID(1), on: world.machine)
+    #expect(world.machine.node.transactionGauges.locks == 2)
+    world.harness.start([lock(200..<220)], in: SessionID(0), on: world.machine)
+    #expect(world.machine.node.transactionGauges.locks == 22)
+  }
+
+  @Test func aLargeStatementAloneDoesNotCountAsAnActiveClient() throws {
+    let world = try World { _ in }
+    let budget = world.machine.node.budget
+    world.harness.pass(.milliseconds(500))
+    world.harness.start([begin], in: SessionID(1), on: world.machine)
+    world.harness.settle()
+    #expect(budget.areClientsActive)
+    world.harness.start([.lock(world.keys(0..<100), SessionLock(.update))], in: SessionID(1), on: world.machine)
+    world.harness.settle()
+    #expect(!budget.areClientsActive && budget.requestRows(of: 1_000) == 1_000)
+    _ = try world.shards.execute(ShardTests.World.batch(500..<501))
+    #expect(budget.areClientsActive && budget.requestRows(of: 1_000) == 125)
   }
 
   /// The coordinator buffers 4 writes in a step, and stores or validates 16.
