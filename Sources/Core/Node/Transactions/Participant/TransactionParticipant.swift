@@ -89,7 +89,9 @@ final class TransactionParticipant {
     } else if case .lock(let lock) = request.action, replica.machine.misrouting(of: request) == nil,
       !isBehindFence(request, at: replica)
     {
-      if takeTurn(handle, request, at: replica) { acquire(replica, handle, lock, for: request.transaction) }
+      guard takeTurn(handle, request, at: replica) else { return }
+      lane.budget.spend(request.work)
+      acquire(replica, handle, lock, for: request.transaction)
     } else {
       readPath.read(replica, handle)
     }
@@ -99,12 +101,9 @@ final class TransactionParticipant {
     request.obeysFences && replica.machine.hasRaisedFences && replica.machine.fenceCovers(request.action)
   }
 
-  /// Counts a request in this turn's budget. Returns false if it has to wait for a later one, and will then be routed again.
+  /// Returns false if a request has to wait for the budget of a later turn, and will then be routed again.
   private func takeTurn(_ handle: RequestHandle, _ request: ShardRequest, at replica: Replica) -> Bool {
-    guard lane.budget.defers(request, at: replica) else {
-      lane.budget.spend(request.work)
-      return true
-    }
+    guard lane.budget.defers(request, at: replica) else { return true }
     let stage = RequestStage.waitingForTurn(isReadable: false)
     router.setStage(stage, of: handle)
     lane.tasks.inBackground { [router] in if router.requests[handle]?.stage == stage { router.route(handle) } }
@@ -485,6 +484,8 @@ final class TransactionParticipant {
     else {
       return
     }
+    // The pacer may route a request several times, which costs little until now.
+    lane.budget.spend(request.work)
     var request = request
     var obstacle: ShardResponse?
     switch request.action {
