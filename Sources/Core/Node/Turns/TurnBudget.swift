@@ -162,6 +162,9 @@ package final class TurnBudget {
   /// The rows of a transaction that one step should handle.
   var stepRows: Int { stepWork.units }
 
+  /// The rows that one step should take from a transaction's buffer. They fill several requests, which keeps the shard's log busy.
+  var bufferRows: Int { stepRows * (areClientsActive ? 2 : 4) }
+
   /// Returns how many rows one request to a shard should have, if it may have `fullCount`. Both the sender and the shard handle them.
   func requestRows(of fullCount: Int) -> Int {
     areClientsActive ? min(fullCount, max(stepRows / 2, Self.requestRowsMin)) : fullCount

@@ -35,7 +35,7 @@ final class LockSpiller {
   private func spill(
     _ transaction: Transaction, from start: [UInt8], generation: UInt32, then done: @escaping ShardClient.Completion
   ) {
-    let step = transaction.buffer.lockChecks(from: start, countMax: 4 * lane.budget.stepRows)
+    let step = transaction.buffer.lockChecks(from: start, countMax: lane.budget.bufferRows)
     lane.budget.spend(rows: step.rows.count)
     let parts = client.partition(
       storableLocks(among: step.rows, of: transaction), countMax: lane.settings.transactions.commandRows,

@@ -25,7 +25,7 @@ final class TransactionCommitter {
   /// How long a decision, or the repetition of a commit, waits for the anchor's next leader.
   private var failoverTime: Nanoseconds { Self.requestTimeout + lane.settings.raft.electionTimeoutMax }
   /// The writes that are taken from the buffer at once, and the locks that are validated at once. They bound the work of a turn.
-  private var stepRows: Int { 4 * lane.budget.stepRows }
+  private var stepRows: Int { lane.budget.bufferRows }
 
   init(lane: Lane, client: ShardClient) {
     self.lane = lane
