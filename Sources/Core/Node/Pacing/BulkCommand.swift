@@ -20,9 +20,10 @@ struct BulkCommand {
     case .stage(let run):
       self.init(rows: run.entries.count, changesPerRow: 2)
     case .write(let write):
-      // The prepare of a transaction of moderate size is part of its commit, for which a client waits.
+      // The prepare of a transaction of moderate size is part of its commit, for which a client waits. A large one sends many
+      // prepares at once, each with at least `requestRowsMin` rows, before any of them has made it large in the shard.
       guard write.part == nil, write.rows.count > Self.smallRowsMax,
-        !write.prepares || write.rows.count > TransactionLimits.resolvedIntentsMax
+        !write.prepares || write.rows.count >= TurnBudget.requestRowsMin
           || Self.isLarge(request.transaction, at: replica, store)
       else { return nil }
       self.init(rows: write.rows.count, changesPerRow: 4)

@@ -44,6 +44,8 @@ final class BulkPacer {
   private static let framesForFullCommand = 2_048
   /// A command may use this fraction of the cache's pages. Each of them takes up to three frames while it is applied.
   private static let cacheDivisor = 24
+  /// The leaves that a commit in one phase may change beside clients, if it has many rows. A disk reads them in about four rounds.
+  private static let commitLeavesMax = 128
 
   init(lane: Lane, pageLoader: PageLoader, router: RequestRouter) {
     self.lane = lane
@@ -71,6 +73,20 @@ final class BulkPacer {
     case .decide, .abort, .forceAbort: return 1
     default: return admit(handle, request, stepSize(of: command, isAwaited: isAwaited()), command, replica)
     }
+  }
+
+  /// Returns whether a commit in one phase may be proposed. It cannot be divided, and followers have none of its pages. If its rows
+  /// are many and scattered, its transaction must therefore store them as intents, whose commands are paced.
+  @inline(__always) func admitsCommit(of writes: [RowWrite], at replica: Replica) -> Bool {
+    writes.count <= TransactionLimits.resolvedIntentsMax || !isScattered(writes, at: replica)
+  }
+
+  @inline(never) private func isScattered(_ writes: [RowWrite], at replica: Replica) -> Bool {
+    guard lane.budget.areClientsActive, store.mayMissPages else { return false }
+    var leaves = PagePrefetch(store, replica.shard, pagesMax: min(Self.commitLeavesMax, store.usableFrames / 6 + 1))
+    for write in writes where !leaves.isFull { write.key.withBytes { leaves.add($0, for: .inserting) } }
+    lane.budget.spend(.examining(pages: leaves.pageCount))
+    return leaves.isFull
   }
 
   private func admit(

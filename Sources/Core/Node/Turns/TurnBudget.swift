@@ -64,7 +64,7 @@ package final class TurnBudget {
   /// Work that cannot wait may add to the debt as fast as it is repaid. A denied source is then admitted after this many turns.
   private static let turnsInDebtMax = 24
   /// A request is not made smaller than this, so that it still counts as large and its overhead stays low.
-  private static let requestRowsMin = 64
+  static let requestRowsMin = 64
 
   init(limit: Work) {
     precondition(limit > .zero, "a turn can do some work")

@@ -2,6 +2,8 @@
 package enum LargeOperation: String, CaseIterable, Sendable {
   case load
   case delete
+  /// The same rows are deleted by many statements, which commit in one phase or from their write buffers.
+  case batches
   /// An update of an indexed column.
   case update
   case cascade

@@ -110,6 +110,7 @@ final class LargeWork {
     switch operation {
     case .load: try insertRows(rowCount + 1...rowCount + changedCount)
     case .delete: try connection.query(deletion)
+    case .batches: try deleteInBatches()
     case .update: try connection.query(updateOfTokens)
     case .cascade: try connection.query("delete from customers where id < \(Self.customerCount / 4)")
     case .rollback: try connection.query("begin; \(updateOfTokens); rollback")
@@ -124,6 +125,16 @@ final class LargeWork {
     case .split: try split()
     case .backup: try scanForBackup()
     case .catchUp, .snapshotCatchUp: try run.catchUp(spare, connection)
+    }
+  }
+
+  private func deleteInBatches() throws(SQLError) {
+    let sizes = [20, 60, 100, 160, 400, 1_000]
+    var deleted = 0
+    for number in 0..<changedCount where deleted < changedCount {
+      let last = min(changedCount, deleted + sizes[number % sizes.count])
+      try connection.query("delete from orders where id between \(deleted + 1) and \(last)")
+      deleted = last
     }
   }
 
@@ -223,7 +234,7 @@ final class LargeWork {
     let unchanged = "select count(*) from orders where token = repeat(md5('t\(world.options.seed) ' || id), 6)"
     switch operation {
     case .load: try expect(rowCount + changedCount, from: "select count(*) from orders")
-    case .delete, .cascade, .expiry: try expect(rowCount - changedCount, from: "select count(*) from orders")
+    case .delete, .batches, .cascade, .expiry: try expect(rowCount - changedCount, from: "select count(*) from orders")
     case .update: try expect(rowCount - changedCount, from: unchanged)
     case .rollback:
       try expect(rowCount, from: unchanged)

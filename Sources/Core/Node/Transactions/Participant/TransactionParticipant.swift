@@ -518,7 +518,10 @@ final class TransactionParticipant {
       }
       // A row of a commit needs half the pages of an intent.
       let halved = (writes.count + 1) / 2
-      let fits = writes.count == 1 || halved <= spaceBudget.storableRows(of: request, wanted: halved, at: replica)
+      let fits =
+        writes.count == 1
+        || halved <= spaceBudget.storableRows(of: request, wanted: halved, at: replica)
+          && pacer.admitsCommit(of: writes, at: replica)
       obstacle = fits ? held(by: id, in: replica).obstacleToCommit(writes, checks, in: replica.machine) : .spansShards
     // A search for a transaction's status sends an abort to every shard, and nearly all of them have no intents to discard. If a write
     // before it in the log stores some, `TransactionResolver` discards the rest.
