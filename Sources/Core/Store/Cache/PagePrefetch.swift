@@ -16,6 +16,8 @@ package struct PagePrefetch {
   package enum Access {
     /// It inserts the key, or looks at the keys around it. That needs the leaf.
     case inserting
+    /// It also moves a cursor to the first entry at or after the key, which may be in the next leaf.
+    case seeking
     /// It reads or replaces the value, which also needs its overflow pages.
     case reading
     /// It reads and may delete the key. A leaf that becomes small also needs its sibling.
@@ -70,6 +72,13 @@ package struct PagePrefetch {
   package mutating func add(_ key: UnsafeRawBufferPointer, for access: Access) {
     let position = visitLeaf(of: key)
     guard access != .inserting, let page = leaves[position].page else { return }
+    guard access != .seeking else {
+      guard let sibling = leaves[position].sibling, page.count > 0, compareBytes(key, page.key(page.count - 1)) > 0
+      else { return }
+      leaves[position].sibling = nil
+      _ = require(sibling, .tree, level: 0)
+      return
+    }
     let (index, isFound) = store.hints.find(key, in: page)
     guard isFound else { return }
     if page.isOverflow(index) { addOverflowPages(OverflowList(checked: UnsafeRawBufferPointer(page.stored(index)))) }
@@ -78,6 +87,11 @@ package struct PagePrefetch {
     guard page.usedCount - leaves[position].deletedBytes < Store.smallCount else { return }
     leaves[position].sibling = nil
     _ = require(sibling, .tree, level: 0)
+  }
+
+  /// Returns whether a key belongs to the leaf of the last key with the same first byte. False while a missing page hides any leaf.
+  package func isInLatestLeaf(_ key: UnsafeRawBufferPointer) -> Bool {
+    isComplete && leaves.contains { $0.kind == key.first && $0.contains(key) }
   }
 
   /// Adds the first leaves and overflow pages of the keys in `from..<to`, `countMax` in all. They do not count towards `isFull`.

@@ -203,7 +203,8 @@ struct CommandPrefetch {
     }
   }
 
-  /// A sweep covers more new rows than `countMax`, but only if they are adjacent, and so share their leaves.
+  /// A sweep covers several new rows in place of one listed intent, and each may be in another leaf. This counts `SweepWork` as the sweep
+  /// does, or less, and advances `entryCount` by the listed intents that the work amounts to.
   private mutating func addSweep(through extent: RunExtent, writesRows: Bool, countMax: Int) throws(PageMissing) {
     let start = [TransactionKey.intentKind] + extent.first.dropFirst()
     let end = prefixEnd([TransactionKey.intentKind] + extent.last.dropFirst())
@@ -211,17 +212,38 @@ struct CommandPrefetch {
     withBytes(start, end) { pages.addRange(from: $0, to: $1, countMax: leaves) }
     let cursor = try applied.cursor()
     var isOn = try cursor.seek(atOrAfter: start)
+    let countBefore = entryCount
+    var work = 0
+    var bytes = 0
     while isOn, entryCount < countMax, !pages.isFull, case let key = try cursor.key(),
       end.withBytes({ key.order($0) < 0 })
     {
-      entryCount += 1
-      if writesRows {
-        let row = key.part(0, key.count - TransactionKey.writerBytes)
-        // A run rarely replaces a row, and a new row has no tombstone.
-        let isDeletion = try cursor.value().first == IntentTag.delete
-        add(StateKey.rowKind, of: row, for: isDeletion ? .deleting : .inserting)
-        if isDeletion, applied.totals.history.isRetained { add(HistoryKey.deletedKind, of: row, for: .inserting) }
+      guard writesRows else {
+        entryCount = countMax
+        return
       }
+      let row = key.part(0, key.count - TransactionKey.writerBytes)
+      let intent = try cursor.value()
+      let pagesBefore = pages.pageCount
+      work += SweepWork.ownIntent
+      bytes += key.count + intent.count
+      // A run rarely replaces a row, and a new row has no tombstone.
+      if intent.first == IntentTag.delete {
+        add(StateKey.rowKind, of: row, for: .deleting)
+        if applied.totals.history.isRetained { add(HistoryKey.deletedKind, of: row, for: .inserting) }
+        work += SweepWork.existingRow
+      } else {
+        add(StateKey.rowKind, of: row, for: .seeking)
+        if pages.pageCount > pagesBefore {
+          // The usual load appends all of its rows to one leaf, so the others need not be examined.
+          if extent.last.withBytes({ pages.isInLatestLeaf($0) }) {
+            entryCount = countMax
+            return
+          }
+          work += SweepWork.distantRow
+        }
+      }
+      entryCount = countBefore + max(1, work / SweepWork.perListedIntent, bytes / SweepWork.bytesPerListedIntent)
       isOn = try cursor.next()
     }
   }

@@ -63,20 +63,20 @@ struct RunResolver {
   }
 }
 
+/// The work that a sweep counts. It depends only on the entries, so all replicas stop at the same intent.
+enum SweepWork {
+  /// The budget for each unit of `ShardRequest.intentsMax`.
+  static let perListedIntent = 8 * TransactionLimits.sweptPerListedIntent
+  static let bytesPerListedIntent = 1_280
+  static let skippedIntent = 1
+  static let ownIntent = 8
+  /// In addition: for a new row that is not next to the previous one, and for a row that exists.
+  static let distantRow = 12
+  static let existingRow = 32
+}
+
 /// One command's part of the sweep through an extent.
 private struct RunSweep {
-  /// The work that a command counts. It depends only on the entries, so all replicas stop at the same intent.
-  private enum Work {
-    /// The budget for each unit of `ShardRequest.intentsMax`.
-    static let perListedIntent = 8 * TransactionLimits.sweptPerListedIntent
-    static let bytesPerListedIntent = 1_280
-    static let skippedIntent = 1
-    static let ownIntent = 8
-    /// In addition: for a new row that is not next to the previous one, and for a row that exists.
-    static let distantRow = 12
-    static let existingRow = 32
-  }
-
   private(set) var removed = SortedChanges(.deletion)
   private var newRows: SortedChanges
   private var changes = SortedChanges(.insertion)
@@ -99,8 +99,8 @@ private struct RunSweep {
     discarded = own.discarded
     self.version = version
     isCapturing = ChangeCapture(area: area).capturesChanges(at: own.committedAt ?? .zero)
-    workLeft = intentsMax * Work.perListedIntent
-    bytesLeft = intentsMax * Work.bytesPerListedIntent
+    workLeft = intentsMax * SweepWork.perListedIntent
+    bytesLeft = intentsMax * SweepWork.bytesPerListedIntent
     newRows = SortedChanges(.insertion, capacity: own.committedAt == nil ? 0 : min(bytesLeft, 256 * Int(own.intents)))
   }
 
@@ -129,10 +129,10 @@ private struct RunSweep {
         let value = try staging { () throws(PageMissing) in try cursor.value() }
         removed.delete(key: key, value: value)
         if committedAt != nil, !discarded.covers(writer.generation) { pending.set(row, intent: value) }
-        workLeft -= Work.ownIntent
+        workLeft -= SweepWork.ownIntent
         bytesLeft -= key.count + value.count
       } else {
-        workLeft -= Work.skippedIntent
+        workLeft -= SweepWork.skippedIntent
       }
       isOn = try staging { () throws(PageMissing) in try cursor.next() }
     }
@@ -148,12 +148,12 @@ private struct RunSweep {
     if storedRows.suffix(after: key, bytes: 0) != nil {
       let versions = VersionWriter(area: area)
       let version = version
-      workLeft -= Work.existingRow
+      workLeft -= SweepWork.existingRow
       bytesLeft -= try pending.withRow { (row) throws(PrepareFailure) in
         try versions.writeLate(key, row, mayBeStaged: false, at: timestamp, version)
       }
     } else {
-      if storedRows.searches > searches { workLeft -= Work.distantRow }
+      if storedRows.searches > searches { workLeft -= SweepWork.distantRow }
       pending.withRow { if let row = $0 { insert(key, row, at: timestamp) } }
     }
     pending.clear()
