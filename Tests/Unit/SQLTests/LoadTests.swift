@@ -14,10 +14,10 @@ import Testing
     case memory, temporaryFile, overlappingRuns
 
     func makeNode() -> MemoryNode {
-      let small = LoadSettings(rowsMin: 2, runBytes: 2 << 10, bufferBytesMax: 16 << 10)
+      let small = LoadSettings(rowsMin: 2, runBytes: 2 << 10, bufferBytesMax: 16 << 10, changedRowsMin: 2)
       return MemoryNode(
         spillDirectory: self == .temporaryFile ? FileManager.default.temporaryDirectory.path : nil,
-        loads: self == .memory ? LoadSettings(rowsMin: 2) : small)
+        loads: self == .memory ? LoadSettings(rowsMin: 2, changedRowsMin: 2) : small)
     }
   }
 
@@ -147,6 +147,35 @@ import Testing
       built.run(["create unique index concurrently on t ((k % 80))", "select current_setting('lock_timeout')"]) == [
         ["ERROR 23505"], ["0"],
       ])
+  }
+
+  @Test(arguments: Route.allCases)
+  func sortedChangesStoreWhatSingleRowsDo(route: Route) {
+    let setUp = [
+      """
+      create table t (k integer primary key, code integer unique, name text, tags integer[]);
+      create index on t (name) include (code); create index on t using gin (tags)
+      """,
+      "insert into t select g, nullif(g, 5), 'N' || g % 90, array[g % 3, g % 5] from generate_series(1, 1200) g",
+    ]
+    let changes = [
+      ("update t set code = code - 1 where k > 0", "UPDATE 1200"),
+      ("update t set code = code + 1 where k > 0", "ERROR 23505"),
+      ("update t set code = 5000 where k in (1, 1200)", "ERROR 23505"),
+      ("update t set k = k - 1, tags = tags || 7 where k > 0", "UPDATE 1200"),
+      ("update t set name = name || 'x' where name > 'N'", "UPDATE 1200"),
+      ("delete from t where code >= 100", "DELETE 1100"),
+    ]
+    let reference = MemoryNode(loads: LoadSettings(changedRowsMin: .max))
+    let sorted = route.makeNode()
+    for node in [reference, sorted] { node.run(setUp) }
+    for (statement, expected) in changes {
+      for node in [reference, sorted] {
+        #expect(node.run(["set enable_seqscan = off", statement]).last == [expected], "\(statement)")
+      }
+      #expect(contents(of: sorted) == contents(of: reference), "\(statement)")
+    }
+    #expect(sorted.engine.reservedBytes == 0)
   }
 
   // MARK: - Errors
