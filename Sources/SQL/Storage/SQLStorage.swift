@@ -15,8 +15,8 @@
 // - LargeValues/: values that are stored outside their rows (Docs/Decisions/0104).
 // - KeyChanges/: leads a statement to the rows whose primary keys have changed since its snapshot (Docs/Decisions/0155).
 // - ChangeRecords/: the order of a transaction's changes, for replication slots (Docs/Decisions/0237).
-// - Bulk/: sorts the entries of a load, and sends them as runs (Docs/Decisions/0103).
-// - Scans/: reads a range with several helpers, or by a program on the shards.
+// - Bulk/: sorts the entries of a load or a large change, and sends them as runs (Docs/Decisions/0103).
+// - Scans/: reads a range with several helpers, or by a program on the shards, and sorts the row keys of a long index scan.
 // - Search/: finds the keys of rows in the posting lists of an inverted index (Docs/Decisions/0181), and by the codes of an
 //   approximate one (Docs/Decisions/0234).
 // - Copy/: converts the fields of COPY FROM into vectors.

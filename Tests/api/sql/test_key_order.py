@@ -60,7 +60,7 @@ class TemporaryFiles(test_limits.NodeCase):
         for step, limit in enumerate(("-1", "64kB"), 1):
             with self.subTest(temp_file_limit=limit):
                 sql.execute(f"set temp_file_limit = '{limit}'")
-                # Each row takes the key that the previous one has given up.
+                # Each row takes the key that the previous one has released.
                 plan = sql.execute("explain (analyze, buffers) update t set code = code + 1 where id > 0").fetchall()
                 self.assertEqual("temp read" in str(plan), limit == "-1", plan)
                 self.assertEqual(self.outcome(sql, f"update t set code = case id when {rows} then 9 + {step} else code + 10 end where id > 0"), "23505")

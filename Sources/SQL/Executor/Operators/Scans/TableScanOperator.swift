@@ -48,8 +48,6 @@ final class TableScanOperator: Operator {
   /// Whether an update can move the table's rows to another partition.
   private let mayLoseRows: Bool
   private let isIndexOnly: Bool
-  /// Whether the keys from many index entries pass through `rowKeySorter`.
-  private let sortsRowKeys: Bool
   /// Whether the consumer is known to read all rows, so that none is read ahead in vain.
   private let isReadToEnd: Bool
   /// The table or the index whose scans are counted, and its counters from the first run on. A combination counts its own.
@@ -78,8 +76,6 @@ final class TableScanOperator: Operator {
   private var pointKeys: KeyReader?
   private var rowKeys: KeyReader?
   private var rowKey: [UInt8] = []
-  /// The index entries that this run has read in blocks, if `sortsRowKeys`.
-  private var entryCount = 0
   private var rowKeySorter: RowKeySorter?
 
   private static let firstBlockRows = 16
@@ -113,13 +109,13 @@ final class TableScanOperator: Operator {
     locksForClause = scan.locksForClause
     mayLoseRows = scan.table.partitionOf != nil
     isIndexOnly = scan.isIndexOnly
-    sortsRowKeys = scan.returnsStoredRow && !scan.access.providesOrder && source == nil
     self.isReadToEnd = isReadToEnd
     let counted = (scan.access.index ?? (scan.access.isWhole ? nil : scan.table.primaryKey))?.oid ?? scan.table.oid
     countedRelation = given == nil && scan.access.combination == nil ? counted : nil
     let ignoresKeys = scan.access.isWhole && !scan.access.providesOrder
     table = ResolvedLayout(ignoresKeys ? scan.table.ignoringCollatorVersions : scan.table, index: nil)
     if !scan.access.findsRowKeys, let used = scan.access.index { index = ResolvedLayout(scan.table, index: used) }
+    if index != nil, returnsStoredRow, !scan.access.providesOrder, source == nil { rowKeySorter = RowKeySorter() }
     super.init(filling: output, compiler.context)
     if !scan.access.isPoint { context.compiledBytes += Self.blockPartsBytes }
   }
@@ -158,10 +154,7 @@ final class TableScanOperator: Operator {
     entries?.reset()
     pointKeys?.reset()
     rowKeys?.reset()
-    if entryCount > 0 {
-      entryCount = 0
-      rowKeySorter = nil
-    }
+    rowKeySorter?.reset()
   }
 
   /// The layout of the table or the index whose keys are scanned, and of the one whose rows are decoded.
@@ -194,7 +187,7 @@ final class TableScanOperator: Operator {
   private var isExhausted: Bool {
     guard case .finished = state else { return false }
     return !batches.isHolding && decoder?.hasRows != true && pointKeys?.remaining ?? 0 == 0
-      && rowKeys?.remaining ?? 0 == 0 && (entryCount == 0 || rowKeySorter?.isEmpty != false)
+      && rowKeys?.remaining ?? 0 == 0 && rowKeySorter?.isEmpty != false
   }
 
   /// Returns what `produce` returns once all keys have been read.
@@ -293,7 +286,7 @@ final class TableScanOperator: Operator {
     if batches.isHolding { return try batches.nextHeld(wanted: wanted, environment) }
     if let decoder, decoder.hasRows { return try decodeBlock(decoder, environment) }
     if let rowKeys, rowKeys.remaining > 0 { return try lookUpRows(rowKeys, environment) }
-    if entryCount > 0, let count = try lookUpSortedRows(environment) { return count }
+    if rowKeySorter?.isEmpty == false, let count = try lookUpSortedRows(environment) { return count }
     if let pointKeys, pointKeys.remaining > 0 { return try readPoints(pointKeys, environment) }
     blockRows = nextBlockRows(wanted: wanted)
     switch state {
@@ -403,24 +396,9 @@ final class TableScanOperator: Operator {
   /// Starts to read the rows to which a block of entries points.
   private func follow(_ block: RowBlock, _ environment: any ExecutionEnvironment) throws -> Int {
     guard block.count > 0 else { return 0 }
-    if sortsRowKeys, try collectRowKeys(of: block, environment) { return 0 }
+    if try rowKeySorter?.collect(block, pointingTo: table.layout, environment) == true { return 0 }
     try addRowKeys(of: block, environment)
     return try finish(.entry, environment)
-  }
-
-  /// Passes the keys to which a block of entries points to the sorter. Returns false as long as the scan is too short for that.
-  @inline(never) private func collectRowKeys(of block: RowBlock, _ environment: any ExecutionEnvironment) throws -> Bool
-  {
-    entryCount += block.count
-    guard entryCount > environment.loadSettings.changedRowsMin else { return false }
-    let sorter = rowKeySorter ?? RowKeySorter(environment)
-    rowKeySorter = sorter
-    environment.charge(work: 4 * block.count)
-    for position in 0..<block.count {
-      try table.layout.encodeRowKey(of: block.row(at: position), in: &rowKey)
-      sorter.add(rowKey)
-    }
-    return true
   }
 
   /// Returns nil unless the sorter has keys ready.
