@@ -25,8 +25,8 @@
 //     Transactions, TableFences            coordinators, row locks, the resolution of intents, sequences, the fences of tables
 //     LockReclaim                          in the same layer: row locks after a change of leader
 //     CachedTables                         in the same layer: leases on small tables, and the foreign keys that rely on them
-//     Replication, Pacing, Reads, MVCC,    the data path, leadership transfers
-//       LockDrain
+//     Replication, Reads, MVCC, LockDrain  the data path, leadership transfers
+//     Pacing                               in the same layer: when the commands of large work are proposed
 //     Routing, Peers, Rendering            pending requests, links, reply bodies
 //     Core, DiskPool, Tracing, Wire        the lane, its replicas, page reads, free space and its loans, spans, codecs
 //     Turns                                the budget of a turn, and the tasks that run at its end

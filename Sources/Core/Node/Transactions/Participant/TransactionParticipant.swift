@@ -110,26 +110,6 @@ final class TransactionParticipant {
     return false
   }
 
-  /// Returns the response to a request that the shard cannot serve, or nil if it can.
-  private func misrouting(of request: ShardRequest, at replica: Replica) -> ShardResponse? {
-    guard let response = replica.machine.misrouting(of: request) else { return nil }
-    let catalog = lane.catalog
-    // The table may be so new that this node has not applied its creation.
-    if replica === lane.system, request.table >= catalog.nextTable { return .wrongShard }
-    // A leader that is still applying its log may have the table's transactions ahead of it.
-    let machine = replica.machine
-    if machine.isShared, !machine.isClosed, !machine.hasDefined(request.table) { return response }
-    // The shards of a dropped table are removed one by one, and their keys are then routed to a neighbour.
-    if catalog.isRetained(request.table), !catalog.isResharding(request.table) {
-      return catalog.sharedShard(of: request.table) == replica.shard ? .tableDropped : response
-    }
-    guard catalog.dropping.contains(request.table), !catalog.isDetaching(request.table) else { return response }
-    let isRemoved = !catalog.shards(of: request.table).contains {
-      $0.id != replica.shard && !$0.isPending && request.place.isIn($0.span)
-    }
-    return isRemoved && !replica.machine.span.isFrozen ? .tableDropped : response
-  }
-
   // MARK: - Locks
 
   private func acquire(_ replica: Replica, _ handle: RequestHandle, _ lock: LockRequest, for id: TransactionID) {
@@ -403,7 +383,7 @@ final class TransactionParticipant {
 
   /// Runs a read on the applied state. Throws if a page has to be loaded first.
   func read(_ replica: Replica, _ request: ShardRequest) throws(PageMissing) -> ShardResponse {
-    if let response = misrouting(of: request, at: replica) { return response }
+    if let response = Misrouting.response(to: request, at: replica, in: lane) { return response }
     if isBehindFence(request, at: replica) { return .tableDropped }
     var request = request
     let id = request.transaction
@@ -477,7 +457,9 @@ final class TransactionParticipant {
 
   private func propose(_ replica: Replica, _ handle: RequestHandle, _ request: ShardRequest) {
     guard !replica.raft.isTransferring else { return router.setStage(.waitingForLeader, of: handle) }
-    if let response = misrouting(of: request, at: replica) { return client.respond(to: handle, with: response) }
+    if let response = Misrouting.response(to: request, at: replica, in: lane) {
+      return client.respond(to: handle, with: response)
+    }
     let id = request.transaction
     if replica.machine.hasCachedTables, tableLeases.intercepts(handle, request, at: replica) { return }
     guard let stepSize = pacer.admit(handle, request, at: replica, isAwaited: replica.locks?.isAwaited(id) == true)
@@ -516,15 +498,13 @@ final class TransactionParticipant {
       if request.preparedParts != nil, isDrained(id, from: replica) {
         return wait(replica, handle, id, writes[0].key, .drain)
       }
-      // A row of a commit needs half the pages of an intent.
-      let halved = (writes.count + 1) / 2
+      let halved = (writes.count + 1) / 2  // A row of a commit needs half the pages of an intent.
       let fits =
         writes.count == 1
         || halved <= spaceBudget.storableRows(of: request, wanted: halved, at: replica)
           && pacer.admitsCommit(of: writes, at: replica)
       obstacle = fits ? held(by: id, in: replica).obstacleToCommit(writes, checks, in: replica.machine) : .spansShards
-    // A search for a transaction's status sends an abort to every shard, and nearly all of them have no intents to discard. If a write
-    // before it in the log stores some, `TransactionResolver` discards the rest.
+    // A status search aborts in every shard. If an unapplied write stores intents, `TransactionResolver` discards them.
     case .abort where (try? replica.machine.participant(id, lane.store)) == nil: request.intentsMax = 1
     default: request.intentsMax = spaceBudget.resolvableIntents(upTo: min(request.intentsMax, stepSize), at: replica)
     }
