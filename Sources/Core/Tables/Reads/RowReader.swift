@@ -307,11 +307,14 @@ private struct TableRead {
       printer: printer, range: here, whole: range, beyond: beyond,
       limit: Int(limit), bytesMax: limits.bytesMax, rowBytesMax: limits.rowBytesMax)
     if limits.endsHere { return .rows(cursor: page.end(progress, &out)) }
-    if let snapshot {
+    do throws(PageMissing) {
+      guard let snapshot else { return try page.fill(try TreeCursor(shard, store), &progress, &out) }
       let cursor = try SnapshotCursor(snapshot, from: here.lower, to: here.upper, keysMax: TableLimits.skippedKeysMax)
       return try page.fill(cursor, &progress, &out)
+    } catch {
+      if !error.isYield { page.noteReadAhead(after: progress, in: shard, store) }
+      throw error
     }
-    return try page.fill(try TreeCursor(shard, store), &progress, &out)
   }
 
   private func print(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ out: inout [UInt8]) {
@@ -345,6 +348,18 @@ private struct ScanPage {
   let limit: Int
   let bytesMax: Int
   let rowBytesMax: Int
+
+  /// A scan reads ahead one page for this many rows that it still wants, and at most `pagesAheadMax`.
+  private static let rowsPerPageAhead = 32
+  private static let pagesAheadMax = 16
+
+  /// After a miss, saves the next pages of an ascending scan for `Store.takeReadAhead`.
+  @inline(never) func noteReadAhead(after progress: ReadProgress, in shard: ShardID, _ store: Store) {
+    guard !range.isDescending else { return }
+    let rest = progress.last.isEmpty ? range : progress.last.withBytes { range.rest(after: $0) }
+    let count = min(Self.pagesAheadMax, (limit - progress.rows) / Self.rowsPerPageAhead)
+    withBytes(rest.lower, rest.upper) { store.noteReadAhead(shard, scanning: $0, to: $1, count: count) }
+  }
 
   /// Appends rows until it reaches the end of the range, the row limit or the byte limit.
   func fill(
