@@ -55,6 +55,10 @@ class ApplyDelay(Case):
         self.cluster.start(slow)
         self.cluster.wait_ready(slow)
         self.cluster.wait_equal(leader)
+        # A node that cannot read the catalog in time uses the names that it has cached.
+        for node in NODES:
+            with postgres.connect(self.cluster, node, dbname="shop") as session:
+                session.execute("select * from orders where false")
         self.assertEqual(self.delays(leader), [])
         self.assertGreater(sum(value for series, value in self.metrics(leader).items() if series.startswith("apply_delay_seconds_count")), 0)
 
