@@ -242,6 +242,14 @@ private let smallCases = [
     #expect(node.engine.reservedBytes == 0)
   }
 
+  /// The subquery keeps its first results, and has no large intermediate values.
+  @Test func theFirstValuesOfASubqueryShowTheSizeOfTheOthers() {
+    let value = "(select string_agg(repeat('x', 200 + n % 2), g::text) from generate_series(1, 1000) n)"
+    let rows = "select \(value) as text from generate_series(1, 200) g limit 1000"
+    let query = "select count(*) from (\(rows)) s where octet_length(text) > 200000"
+    #expect(MemoryNode(memoryBytes: 32 << 20).run(query) == ["200"])
+  }
+
   @Test func theValuesOfASubqueryCountAgainstTheMemory() {
     let value = "(select string_agg(repeat('x', n), g::text) from generate_series(50000, 50001) n)"
     let query = "select count(*) from generate_series(1, 1000) g where \(value) <> ''"

@@ -255,12 +255,12 @@ class LimitedMemory(MemoryCase):
 
 class LargeValues(unittest.TestCase):
     def test_an_insert_of_computed_values_stays_within_the_budget(self):
-        """The values take more than the whole budget, and their rows would fit into one batch."""
+        """The values take more than the whole budget, and their rows would fit into one batch. They are built from small parts."""
         cluster = Database(self.addCleanup, dict.fromkeys(NODES, {"FILESTORED_MEMORY": "256MiB"})).cluster
         with postgres.connect(cluster) as session:
             session.execute("create table documents (id int primary key, body text)")
-            session.execute("""insert into documents select g, (select string_agg(repeat('x', n), g::text) from generate_series(99991, 100000) n)
+            session.execute("""insert into documents select g, (select string_agg(repeat('x', 200 + n % 2), g::text) from generate_series(1, 5000) n)
                                from generate_series(1, 300) g""")
-            self.assertEqual(session.execute("select count(*), max(length(body)) from documents where id > 298").fetchone(), (2, 999982))
+            self.assertEqual(session.execute("select count(*), max(length(body)) from documents where id > 298").fetchone(), (2, 1017497))
         status = dict(line.split(":", 1) for line in read(f"/proc/{cluster.processes[1].pid}/status").splitlines())
         self.assertLess(int(status["VmHWM"].split()[0]) << 10, LIMIT)

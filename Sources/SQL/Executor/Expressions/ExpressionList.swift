@@ -84,6 +84,9 @@ final class ExpressionList {
   /// Whether all vectors belong to the input.
   var computesNothing: Bool { computed.isEmpty }
 
+  /// The approximate memory of the computed values. It takes time for each of them.
+  var computedBytes: Int { results.byteCount(rows: 0) }
+
   /// Replaces the values with those for the input's `count` rows.
   func evaluate(count: Int) throws { try evaluate(Rows(count: count)) }
 

@@ -58,7 +58,8 @@ final class BoundedEvaluation {
       var first = Rows(count: evaluated)
       first.following = count - evaluated
       try values.evaluate(first)
-      estimate(rows: evaluated, bytes: context.largeValueBytes &- bytesBefore)
+      // The count omits the first results of a subquery, which that subquery keeps and pays for.
+      estimate(rows: evaluated, bytes: max(context.largeValueBytes &- bytesBefore, values.computedBytes))
       kept = max(evaluated, min(count, rowsMax))
       if kept > evaluated { try values.evaluateFurther(Rows(evaluated..<kept)) }
     } else {
