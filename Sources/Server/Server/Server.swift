@@ -13,7 +13,7 @@
 // touches many shards is flushed in parts.
 //
 // The cluster's own work comes first: messages from peers, disk completions and timers. Input from clients is only
-// queued when it arrives, (`InputScheduler`). The rest of the node's `TurnBudget` is for that input and for the SQL
+// queued when it arrives (`InputScheduler`). The rest of the node's `TurnBudget` is for that input and for the SQL
 // sessions that are ready. A short statement thus runs, and sends its result, in the turn that received it. Large statements run
 // after the small ones, as background work.
 //
