@@ -15,6 +15,8 @@ struct BystanderReport {
 
   /// An operation that reads fewer pages does not test what it should.
   private static let pagesReadMin = 100
+  /// The line names the cause of a backlog that is older than this many page reads, even if no bound applies.
+  private static let notableBacklogReads: UInt64 = 20
 
   init(_ options: BystanderOptions) { self.options = options }
 
@@ -53,7 +55,8 @@ struct BystanderReport {
     var cells = [options.operation.rawValue] + waits + [beside.leaseWait.millisecondsText]
     cells += seconds
     cells += ["\(pagesRead)", "\(backlog.entries)", backlog.age.millisecondsText]
-    return Self.row(cells)
+    guard backlog.age.rawValue > Self.notableBacklogReads * options.pageRead.rawValue else { return Self.row(cells) }
+    return Self.row(cells) + "  (\(backlog.description))"
   }
 
   private static func row(_ cells: [String]) -> String {
