@@ -198,14 +198,16 @@ struct CommandPrefetch {
   private mutating func addExtents(of begin: Timestamp, writesRows: Bool, countMax: Int) throws(PageMissing) {
     try addEntries(withPrefix: RunExtent.prefix(begin), countMax: countMax) { (prefetch, cursor) throws(PageMissing) in
       guard let extent = RunExtent(try cursor.value()) else { return false }
-      try prefetch.addSweep(through: extent, writesRows: writesRows, countMax: countMax)
+      try prefetch.addSweep(through: extent, of: begin, writesRows: writesRows, countMax: countMax)
       return true
     }
   }
 
   /// A sweep covers several new rows in place of one listed intent, and each may be in another leaf. This counts `SweepWork` as the sweep
   /// does, or less, and advances `entryCount` by the listed intents that the work amounts to.
-  private mutating func addSweep(through extent: RunExtent, writesRows: Bool, countMax: Int) throws(PageMissing) {
+  private mutating func addSweep(through extent: RunExtent, of begin: Timestamp, writesRows: Bool, countMax: Int)
+    throws(PageMissing)
+  {
     let start = [TransactionKey.intentKind] + extent.first.dropFirst()
     let end = prefixEnd([TransactionKey.intentKind] + extent.last.dropFirst())
     let leaves = (countMax - entryCount) * Self.leavesPerSweep / TransactionLimits.resolvedIntentsMax + 2
@@ -218,34 +220,42 @@ struct CommandPrefetch {
     while isOn, entryCount < countMax, !pages.isFull, case let key = try cursor.key(),
       end.withBytes({ key.order($0) < 0 })
     {
-      guard writesRows else {
-        entryCount = countMax
-        return
-      }
-      let row = key.part(0, key.count - TransactionKey.writerBytes)
-      let intent = try cursor.value()
-      let pagesBefore = pages.pageCount
-      work += SweepWork.ownIntent
-      bytes += key.count + intent.count
-      // A run rarely replaces a row, and a new row has no tombstone.
-      if intent.first == IntentTag.delete {
-        add(StateKey.rowKind, of: row, for: .deleting)
-        if applied.totals.history.isRetained { add(HistoryKey.deletedKind, of: row, for: .inserting) }
-        work += SweepWork.existingRow
-      } else {
-        add(StateKey.rowKind, of: row, for: .seeking)
-        if pages.pageCount > pagesBefore {
-          // The usual load appends all of its rows to one leaf, so the others need not be examined.
-          if extent.last.withBytes({ pages.isInLatestLeaf($0) }) {
-            entryCount = countMax
-            return
-          }
-          work += SweepWork.distantRow
+      if TransactionKey.writer(ofIntent: key).begin == begin {
+        let intent = try cursor.value()
+        bytes += key.count + intent.count
+        let row = key.part(0, key.count - TransactionKey.writerBytes)
+        guard let rowWork = writesRows ? addSweptRow(row, intent: intent, of: extent) : 0 else {
+          entryCount = countMax
+          return
         }
+        work += SweepWork.ownIntent + rowWork
+      } else {
+        work += SweepWork.skippedIntent
       }
       entryCount = countBefore + max(1, work / SweepWork.perListedIntent, bytes / SweepWork.bytesPerListedIntent)
-      isOn = try cursor.next()
+      do throws(PageMissing) { isOn = try cursor.next() } catch {
+        // The intents of other transactions can spread the sweep over more leaves than were expected.
+        end.withBytes { pages.addRange(from: key, to: $0, countMax: Self.leavesPerSweep) }
+        throw error
+      }
     }
+  }
+
+  /// Returns the `SweepWork` of writing the row, or nil if the rest of the extent needs no other leaf.
+  private mutating func addSweptRow(_ row: UnsafeRawBufferPointer, intent: UnsafeRawBufferPointer, of extent: RunExtent)
+    -> Int?
+  {
+    // A run rarely replaces a row, and a new row has no tombstone.
+    guard intent.first != IntentTag.delete else {
+      add(StateKey.rowKind, of: row, for: .deleting)
+      if applied.totals.history.isRetained { add(HistoryKey.deletedKind, of: row, for: .inserting) }
+      return SweepWork.existingRow
+    }
+    let pagesBefore = pages.pageCount
+    add(StateKey.rowKind, of: row, for: .seeking)
+    guard pages.pageCount > pagesBefore else { return 0 }
+    // The usual load appends all of its rows to one leaf.
+    return extent.last.withBytes { pages.isInLatestLeaf($0) } ? nil : SweepWork.distantRow
   }
 
   /// Calls `visit` for the entries with a prefix, which the command deletes, until it returns false or `entryCount` reaches
