@@ -271,7 +271,10 @@ package final class NestedStatements {
     } catch let error as SQLError where error.severity != .fatal {
       // After an error of the node, only the node knows whether the transaction has survived.
       if error.cause != nil { transaction.storage.sendBoundaries() }
-      guard (try? transaction.rollBack(toSavepoint: name)) != nil else { throw error }
+      do { try transaction.rollBack(toSavepoint: name) } catch let loss {
+        // The block might have handled its own error. The client needs the reason for which the transaction has ended.
+        throw error.cause == nil && error.state != .queryCanceled ? loss : error
+      }
       if frame.reading != .shared, transaction.definitions.needsReload { try transaction.renewSnapshot() }
       noteScope()
       try notePolicy()
