@@ -168,7 +168,7 @@ private final class LaneWorld {
       defer { lane.store.endWrite() }
       for row in 0..<100 {
         try numbered(row).withUnsafeBytes { key in
-          try lane.prepare { () throws(PrepareFailure) in try lane.store.prepareWrite(shard, key, valueCount: 1) }
+          try lane.prepare { () throws(PrepareFailure) in try lane.store.prepareWrite(shard, key, valueCount: 4_000) }
         }
       }
     }

@@ -62,14 +62,13 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     let paths = (0..<200).map { RowPath(table: "t", key: Array("\($0)\(String(repeating: "k", count: 200))".utf8)) }
     for path in paths { world.request(first, .put(path, body: Array(#"{"v":1}"#.utf8), .none)) }
     world.pass(.seconds(1))
-    // The caches are empty afterwards.
-    for index in world.machines.indices { try world.restart(index) }
-    _ = try world.elect()
-    world.pass(.seconds(5))
     let leader = try world.leader()
     let follower = try #require(world.machines.first { $0 !== leader })
     let appliedBefore = leader.node.applyDelays.count
 
+    follower.node.checkpointer.requestCheckpoints(1)
+    world.pass(.seconds(15))
+    follower.node.lane.store.evictAll()
     follower.losesPageReads = true
     world.request(leader, .put(paths[100], body: Array(#"{"v":2}"#.utf8), .none))
     world.pass(.seconds(2))
