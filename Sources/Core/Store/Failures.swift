@@ -2,7 +2,7 @@
 
 /// A page is not in memory. Load it (`pageRead(for:)`, `pageLoaded`) and retry the operation.
 ///
-/// A read of old row versions can also throw `yield`, which names no page.
+/// A long scan, or a read of old row versions, can also throw `yield`, which names no page.
 package struct PageMissing: Error, Hashable, Sendable {
   /// The parent's pointer to the page.
   package let pointer: PagePointer

@@ -344,6 +344,12 @@ final class ReadPath {
       ? budget.backgroundStep(of: bytes, costing: .entries(bytes: bytes)) : bytes
   }
 
+  /// A page of a stream is cut to one step. Any other large page keeps the size that its client wants, and takes several steps.
+  private func stepBytes(for operation: Operation) -> Int {
+    guard budget.areClientsActive, !operation.isStreamed, budget.isLarge(operation.readWork) else { return .max }
+    return streamPageBytes(for: operation)
+  }
+
   private func rejectOverBudget() -> Reply {
     lane.statistics.overloaded += 1
     return Reply(.overloaded)
@@ -358,11 +364,12 @@ final class ReadPath {
     // A scan can always return a short page.
     let budget = operation.isScan ? max(replyBudget, Self.shortPageBytes) : replyBudget
     guard budget > 0 else { return rejectOverBudget() }
+    let earlierBytes = partial.body.count
     let outcome = try reads.bytes.withBytes { raw throws(PageMissing) in
       try replica.machine.read(
         raw, latestVersion: latest, store: store, progress: &partial.progress,
         bytesMax: min(budget, bytesMax, operation.isStreamed ? streamPageBytes(for: operation) : .max),
-        rowBytesMax: bytesMax, into: &partial.body)
+        rowBytesMax: bytesMax, stepBytes: stepBytes(for: operation), into: &partial.body)
     }
     if case .overBudget = outcome { return bytesMax < budget ? .lookupTooLarge(for: bytesMax) : rejectOverBudget() }
     if case .rowTooLong(let bytes) = outcome { return Reply(responseBytesNeeded: bytes) }
@@ -377,7 +384,9 @@ final class ReadPath {
     case .row(let version): reply.etag = version
     case .rows(let cursor):
       activity.countLoad(replica, bytes: reply.body.count)
-      if lane.budget.isLarge(operation.readWork) { lane.budget.spend(.entries(bytes: reply.body.count)) }
+      if lane.budget.isLarge(operation.readWork) {
+        lane.budget.spend(.entries(bytes: max(0, reply.body.count - earlierBytes)))
+      }
       reply.cursor = cursor
       if case .snapshot(let version, _) = operation {
         reply.snapshot = version

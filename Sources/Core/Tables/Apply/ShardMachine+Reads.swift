@@ -11,11 +11,11 @@ extension ShardMachine {
   /// Executes a get, a lookup or a scan, and appends its rows to `out`. See `RowReader.read`.
   package func read(
     _ request: UnsafeRawBufferPointer, latestVersion: Timestamp, store: Store, progress: inout ReadProgress,
-    bytesMax: Int = TableLimits.pageBytesMax, rowBytesMax: Int = .max, into out: inout [UInt8]
+    bytesMax: Int = TableLimits.pageBytesMax, rowBytesMax: Int = .max, stepBytes: Int = .max, into out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
     try RowReader(applied: view(store)).read(
       request, latestVersion: latestVersion, progress: &progress, bytesMax: bytesMax, rowBytesMax: rowBytesMax,
-      into: &out)
+      stepBytes: stepBytes, into: &out)
   }
 
   /// Executes a transaction's request that is not a write. See `TransactionReader.read`.

@@ -57,10 +57,11 @@ struct RowReader {
   ///
   /// A scan prints at most `bytesMax` bytes, but always at least one row. A larger lookup returns `.overBudget`. A row
   /// that is stored in more than `rowBytesMax` bytes is not printed: it ends the page of a scan, and gives
-  /// `.rowTooLong` if it is the page's first row or belongs to a get or a lookup.
+  /// `.rowTooLong` if it is the page's first row or belongs to a get or a lookup. Once a scan has read
+  /// `stepBytes` of stored rows in one call, it throws `PageMissing.yield`.
   func read(
     _ request: UnsafeRawBufferPointer, latestVersion: Timestamp, progress: inout ReadProgress,
-    bytesMax: Int, rowBytesMax: Int, into out: inout [UInt8]
+    bytesMax: Int, rowBytesMax: Int, stepBytes: Int, into out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
     var view: ReadView
     do throws(DecodeError) { view = try ReadView(request) } catch { return .malformed }
@@ -80,7 +81,8 @@ struct RowReader {
     progress.epoch = applied.span.epoch
     out.removeLast(out.count - progress.end)
     let limits = PageLimits(
-      bytesMax: min(bytesMax, TableLimits.pageBytesMax), rowBytesMax: rowBytesMax, endsHere: endsHere)
+      bytesMax: min(bytesMax, TableLimits.pageBytesMax), rowBytesMax: rowBytesMax, stepBytes: stepBytes,
+      endsHere: endsHere)
     let outcome = try execute(view, latestVersion, limits, &progress, &out)
     if !outcome.isSuccess { out.removeLast(out.count - start) }
     return outcome
@@ -136,6 +138,7 @@ struct RowReader {
 private struct PageLimits {
   let bytesMax: Int
   let rowBytesMax: Int
+  let stepBytes: Int
   /// Whether the page must end after the rows already printed.
   let endsHere: Bool
 }
@@ -305,14 +308,15 @@ private struct TableRead {
     if flags & ReadFormat.lines != 0 { printer.format = .lines }
     let page = ScanPage(
       printer: printer, range: here, whole: range, beyond: beyond,
-      limit: Int(limit), bytesMax: limits.bytesMax, rowBytesMax: limits.rowBytesMax)
+      limit: Int(limit), bytesMax: limits.bytesMax, rowBytesMax: limits.rowBytesMax, stepBytes: limits.stepBytes,
+      store: store)
     if limits.endsHere { return .rows(cursor: page.end(progress, &out)) }
     do throws(PageMissing) {
       guard let snapshot else { return try page.fill(try TreeCursor(shard, store), &progress, &out) }
       let cursor = try SnapshotCursor(snapshot, from: here.lower, to: here.upper, keysMax: TableLimits.skippedKeysMax)
       return try page.fill(cursor, &progress, &out)
     } catch {
-      if !error.isYield { page.noteReadAhead(after: progress, in: shard, store) }
+      if !error.isYield { page.noteReadAhead(after: progress, in: shard) }
       throw error
     }
   }
@@ -348,13 +352,15 @@ private struct ScanPage {
   let limit: Int
   let bytesMax: Int
   let rowBytesMax: Int
+  let stepBytes: Int
+  let store: Store
 
   /// A scan reads ahead one page for this many rows that it still wants, and at most `pagesAheadMax`.
   private static let rowsPerPageAhead = 32
   private static let pagesAheadMax = 16
 
   /// After a miss, saves the next pages of an ascending scan for `Store.takeReadAhead`.
-  @inline(never) func noteReadAhead(after progress: ReadProgress, in shard: ShardID, _ store: Store) {
+  @inline(never) func noteReadAhead(after progress: ReadProgress, in shard: ShardID) {
     guard !range.isDescending else { return }
     let rest = progress.last.isEmpty ? range : progress.last.withBytes { range.rest(after: $0) }
     let count = min(Self.pagesAheadMax, (limit - progress.rows) / Self.rowsPerPageAhead)
@@ -388,6 +394,7 @@ private struct ScanPage {
     while isOnRow, try isInRange(cursor) {
       isCut = progress.rows == limit || storedBytes > TableLimits.pageBytesMax
       if isCut { break }
+      if storedBytes >= stepBytes { throw store.yield() }
       let value = try cursor.value()
       storedBytes += value.count
       if value.count > rowBytesMax {
