@@ -59,7 +59,7 @@ final class BulkPacer {
   /// Returns how many rows the request's command may store, or how many intents it may resolve, if it is proposed now. Returns nil
   /// if the request has to wait, and will then be routed again.
   ///
-  /// - Parameter isAwaited: Whether other requests wait for the transaction's intents. Its commands then have their priority.
+  /// - Parameter isAwaited: Whether other requests wait for the transaction's intents. Its commands then keep their full size.
   @inline(__always)
   func admit(_ handle: RequestHandle, _ request: ShardRequest, at replica: Replica, isAwaited: @autoclosure () -> Bool)
     -> Int?
@@ -94,9 +94,7 @@ final class BulkPacer {
   ) -> Int? {
     let queue = queue(of: replica)
     removeFinished(from: queue, of: replica, besides: handle)
-    if !queue.waiters.contains(where: { $0.handle == handle }) {
-      queue.waiters.append(BulkQueue.Waiter(handle, of: request.transaction))
-    }
+    queue.add(handle, of: request.transaction)
     guard
       let position = queue.waiters.prefix(freePlaces(in: queue, of: replica)).firstIndex(where: { $0.handle == handle })
     else { return hold(handle) }
@@ -168,7 +166,8 @@ final class BulkPacer {
       removeFinished(from: queue, of: replica, besides: nil)
       // `Rerouter` takes the requests of a replica that no longer leads.
       let isUnused =
-        queue.waiters.isEmpty && queue.batches.isEmpty && lane.now >= queue.lastAdmittedAt + Self.holdTimeMax
+        queue.waiters.isEmpty && queue.batches.isEmpty
+        && lane.now >= max(queue.lastAdmittedAt, queue.seriesAdmittedAt) + Self.holdTimeMax
       guard replica.isLeader, !replica.isGone, !isUnused else {
         replica.bulk = nil
         for waiter in queue.waiters where isHeld(waiter.handle) { router.route(waiter.handle) }
@@ -192,8 +191,8 @@ final class BulkPacer {
   func admitsNextCommand(at replica: Replica) -> Bool {
     guard replica.bulk != nil || obstacle(at: replica) != nil else { return true }
     let queue = queue(of: replica)
-    guard !isClosed(queue, of: replica) else { return false }
-    queue.lastAdmittedAt = lane.now
+    guard !isClosed(queue, of: replica, lastAdmittedAt: queue.seriesAdmittedAt) else { return false }
+    queue.seriesAdmittedAt = lane.now
     return true
   }
 
@@ -217,7 +216,7 @@ final class BulkPacer {
   }
 
   private func freePlaces(in queue: BulkQueue, of replica: Replica) -> Int {
-    guard !isClosed(queue, of: replica) else { return 0 }
+    guard !isClosed(queue, of: replica, lastAdmittedAt: queue.lastAdmittedAt) else { return 0 }
     guard lane.budget.areClientsActive else { return max(0, Self.idleWindow - queue.batches.count) }
     let others = max(0, queue.countTransactions(upTo: Self.idleWindow - Self.activeWindow + 1) - 1)
     return max(0, Self.activeWindow + others - queue.batches.count)
@@ -243,12 +242,12 @@ final class BulkPacer {
     return current > replica.raft.configuration.voters.count / 2 ? .laggingMinority : .laggingMajority
   }
 
-  private func isClosed(_ queue: BulkQueue, of replica: Replica) -> Bool {
+  private func isClosed(_ queue: BulkQueue, of replica: Replica, lastAdmittedAt: Instant) -> Bool {
     let obstacle = obstacle(at: replica)
     let waitsForMinority = queue.patience.waits(
       if: obstacle == .laggingMinority && lane.budget.areClientsActive, at: lane.now)
     guard obstacle == .dirtyPages || obstacle == .laggingMajority else { return waitsForMinority }
-    return lane.now < queue.lastAdmittedAt + Self.holdTimeMax
+    return lane.now < lastAdmittedAt + Self.holdTimeMax
   }
 
   func checkInvariants(of replica: Replica) {

@@ -23,16 +23,34 @@ final class BulkQueue {
     }
   }
 
-  /// Oldest first. Only the first ones, for which the window has places, load their pages.
+  /// The transactions take turns. Only the first waiters, for which the window has places, load their pages.
   var waiters: [Waiter] = []
   /// For each admitted command that may be unapplied, the number of its batch (`ReplicaProposals.finishedBatches`).
   var batches: Deque<UInt64> = []
+  /// When the last command of a transaction was admitted, and the last one of the leader's own series. While the window is closed,
+  /// each of the two has its own rare exceptions, so that the work that frees space does not wait for the work that fills it.
   var lastAdmittedAt = Instant.zero
+  var seriesAdmittedAt = Instant.zero
   /// The transaction of the last admitted command. Its last few intents are paced like the others.
   var lastTransaction: TransactionID?
   var patience: Patience
 
   init(at now: Instant) { patience = Patience(at: now) }
+
+  /// Adds a request, unless it is waiting already. The nth waiter of a transaction precedes the later ones of all others, so a load
+  /// with eight requests delays another transaction by one command.
+  func add(_ handle: RequestHandle, of transaction: TransactionID) {
+    guard !waiters.contains(where: { $0.handle == handle }) else { return }
+    let round = waiters.count { $0.transaction == transaction }
+    // Never iterated.
+    var rounds: [TransactionID: Int] = [:]
+    var position = 0
+    for (index, waiter) in waiters.enumerated() {
+      if rounds[waiter.transaction, default: 0] <= round { position = index + 1 }
+      rounds[waiter.transaction, default: 0] += 1
+    }
+    waiters.insert(Waiter(handle, of: transaction), at: position)
+  }
 
   /// Returns the number of transactions that have waiters, but at most `limit`.
   func countTransactions(upTo limit: Int) -> Int {

@@ -104,6 +104,15 @@ import Testing
     world.expectAllRows()
   }
 
+  @Test func transactionsTakeTurnsInTheQueue() {
+    let queue = BulkQueue(at: .zero)
+    for (handle, begin) in [1, 1, 1, 1, 2, 2, 3, 1].enumerated() {
+      let id = TransactionID(begin: Timestamp(UInt64(begin)), coordinator: NodeID(1), user: "ada")
+      queue.add(RequestHandle(UInt64(handle)), of: id)
+    }
+    #expect(queue.waiters.map { $0.handle.rawValue } == [0, 4, 6, 1, 5, 2, 3, 7])
+  }
+
   @Test func patienceAllowsWaitingForHalfOfTheTime() {
     var patience = Patience(at: .zero)
     let waits = (1...10_000).filter { patience.waits(if: true, at: .zero + .milliseconds(UInt64($0))) }
