@@ -52,7 +52,9 @@ final class CommandReadAhead {
     state.lastMiss = (entry.index, cursor.ordinal)
     cursor.payload.withBytes { payload in
       let command = UnsafeRawBufferPointer(rebasing: payload[range])
-      let pages = load(command, commandCount: 1, pagesMax: 3 * pagesAheadMax, in: replica)
+      // More pages would evict each other, and the command would miss an early one at every retry.
+      let pages = load(
+        command, commandCount: 1, pagesMax: min(3 * pagesAheadMax, store.cleanFrames / 2 + 1), in: replica)
       state.awaited = pages.missing.map(\.page)
       // Doing this at every miss could evict the command's own pages again and again.
       guard isFirstMiss, ShardMachine.dependsOnPredecessors(command) else { return }

@@ -163,6 +163,9 @@ extension Store {
   /// The frames that batches and their read-ahead can use.
   package var usableFrames: Int { max(1, frames.pointee.framesMax - headroomFrames) }
 
+  /// The frames that do not wait for a checkpoint, and so can hold pages that are read ahead.
+  package var cleanFrames: Int { max(1, frames.pointee.framesMax - dirtyCount - frozenCount) }
+
   /// Whether the pages that wait for a checkpoint leave so few frames that a large batch would soon have to wait for it.
   package var isShortOfCleanFrames: Bool { dirtyCount + frozenCount > 2 * dirtyPagesMax + usableFrames / 32 }
 
