@@ -35,6 +35,30 @@ import Testing
     }
   }
 
+  @Test func aScanThatYieldsReturnsItsWholePageAsOfItsStart() throws {
+    var shard = Shard()
+    let table = try shard.create(simple)
+    _ = shard.advance(0, retention: 1000)
+    for key in 100..<200 { _ = try shard.put(table, "\(key)", #"{"v":"old"}"#) }
+    let expected = try shard.scan(table, ["limit": "1000"]).json
+    let request = try scanRequest(table, ["limit": "1000"])
+    var (progress, out, yields) = (ReadProgress(), [UInt8](), 0)
+    while true {
+      do throws(PageMissing) {
+        _ = try request.withBytes { (raw) throws(PageMissing) in
+          try shard.machine.read(
+            raw, latestVersion: Timestamp(shard.version), store: shard.disk.store, progress: &progress, stepBytes: 200,
+            into: &out)
+        }
+        break
+      } catch { #expect(error.isYield) }
+      yields += 1
+      _ = try shard.put(table, "\(199 - yields)", #"{"v":"new"}"#)
+      _ = try shard.delete(table, "\(150 + yields)")
+    }
+    #expect(yields > 5 && text(out) == expected)
+  }
+
   /// If pages were loaded one at a time, a lookup of many uncached rows would run again for each page.
   @Test(arguments: [(length: 2_000, roundsMax: 12), (length: 5_000, roundsMax: 30)])
   func aLookupRequestsThePagesOfManyKeysTogether(length: Int, roundsMax: Int) throws {

@@ -347,6 +347,8 @@ final class ReadPath {
   /// A page of a stream is cut to one step. Any other large page keeps the size that its client wants, and takes several steps.
   private func stepBytes(for operation: Operation) -> Int {
     guard budget.areClientsActive, !operation.isStreamed, budget.isLarge(operation.readWork) else { return .max }
+    // Unfinished pages must leave most of the memory for replies to other reads.
+    guard router.requests.partialBytes < lane.settings.limits.replyBytesMax / 4 else { return .max }
     return streamPageBytes(for: operation)
   }
 

@@ -7,7 +7,7 @@ import FSStore
 // the output it has produced so far. If the shard changed in the meantime, a scan ends its page after the completed
 // rows and reports the timestamp at which it began; the client continues from the cursor. Each page is therefore
 // consistent at one timestamp, and a long scan of uncached data makes progress under any write load. A lookup has no
-// cursor, so it continues as a snapshot read at that timestamp.
+// cursor, so it continues as a snapshot read at that timestamp. So does a scan that has yielded to other work.
 
 /// The progress of one read across page misses. Start with a new value and pass it to every attempt of that read.
 package struct ReadProgress: Sendable {
@@ -24,6 +24,8 @@ package struct ReadProgress: Sendable {
   fileprivate var end = 0
   /// `AppliedState.changes` at the first attempt.
   fileprivate var changes: UInt64 = 0
+  /// Whether a scan has stopped only to let other work run.
+  fileprivate var hasYielded = false
   /// The latest version at the first attempt. The rows are as of this timestamp, unless the read names a snapshot.
   package fileprivate(set) var timestamp = Timestamp.zero
 
@@ -66,7 +68,8 @@ struct RowReader {
     var view: ReadView
     do throws(DecodeError) { view = try ReadView(request) } catch { return .malformed }
     let start = progress.start ?? out.count
-    if progress.rows > 0, view.kind == .lookup, view.snapshot == nil, progress.changes != applied.state.changes,
+    if progress.rows > 0, view.kind == .lookup || progress.hasYielded, view.snapshot == nil,
+      progress.changes != applied.state.changes,
       progress.epoch == applied.span.epoch, rejection(of: progress.timestamp, latestVersion) == nil
     {
       view.snapshot = progress.timestamp
@@ -394,7 +397,10 @@ private struct ScanPage {
     while isOnRow, try isInRange(cursor) {
       isCut = progress.rows == limit || storedBytes > TableLimits.pageBytesMax
       if isCut { break }
-      if storedBytes >= stepBytes { throw store.yield() }
+      if storedBytes >= stepBytes {
+        progress.hasYielded = true
+        throw store.yield()
+      }
       let value = try cursor.value()
       storedBytes += value.count
       if value.count > rowBytesMax {
