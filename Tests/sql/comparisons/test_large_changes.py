@@ -71,6 +71,14 @@ class Scenarios:
             time.sleep(0.005)
         return future
 
+    def test_unique_keys_move_down_in_the_order_of_their_index(self):
+        with self.a.transaction(force_rollback=True):
+            self.a.execute("""
+                create table ranked (id uuid primary key, position int unique);
+                insert into ranked select md5(g::text)::uuid, g from generate_series(1, 3000) g;
+                set local enable_seqscan = off""")
+            self.assertEqual(self.a.execute("update ranked set position = position - 1 where position <= 2500").rowcount, 2500)
+
     def test_the_indexes_follow_each_kind_of_change(self):
         self.a.execute("delete from whole; " + FILL.format("whole"))
         changes = {

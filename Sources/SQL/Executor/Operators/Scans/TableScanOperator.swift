@@ -396,7 +396,11 @@ final class TableScanOperator: Operator {
   /// Starts to read the rows to which a block of entries points.
   private func follow(_ block: RowBlock, _ environment: any ExecutionEnvironment) throws -> Int {
     guard block.count > 0 else { return 0 }
-    if try rowKeySorter?.collect(block, pointingTo: table.layout, environment) == true { return 0 }
+    if let rowKeySorter, !context.modifiedTables.assignsUniqueKeys,
+      try rowKeySorter.collect(block, pointingTo: table.layout, environment)
+    {
+      return 0
+    }
     try addRowKeys(of: block, environment)
     return try finish(.entry, environment)
   }

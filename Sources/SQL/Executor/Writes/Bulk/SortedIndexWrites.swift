@@ -132,9 +132,20 @@ final class SortedIndexWrites {
 struct ModifiedTables {
   /// Whether two modifications may change the same stored table. Each then has to see the index entries of the other.
   private(set) var overlap = false
+  /// Whether a statement may pass a unique key from one row to another, as `SET position = position - 1` does. That succeeds only
+  /// if the rows are changed in the order of the index that has found them.
+  private(set) var assignsUniqueKeys = false
   private var tables: [(table: TableDescriptor, hasLeaves: Bool)] = []
 
   mutating func add(_ modification: Modification) {
+    if SortedIndexWrites.Scope(modification) == .allChanges {
+      let table = modification.table
+      let unchanged = Set(modification.unchangedPositions.map { table.columns[$0].id })
+      let indexes = table.indexes + (table.primaryKey.map { [$0] } ?? [])
+      if indexes.contains(where: { $0.isUnique && !$0.usedColumns.allSatisfy(unchanged.contains) }) {
+        assignsUniqueKeys = true
+      }
+    }
     let new = (table: modification.table, hasLeaves: modification.partitions != nil)
     for old in tables
     where old.table.oid == new.table.oid || Self.mayContain(old, new) || Self.mayContain(new, old) {
