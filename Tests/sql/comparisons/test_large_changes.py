@@ -79,6 +79,16 @@ class Scenarios:
                 set local enable_seqscan = off""")
             self.assertEqual(self.a.execute("update ranked set position = position - 1 where position <= 2500").rowcount, 2500)
 
+    def test_a_volatile_function_behind_a_stable_one_finds_the_changed_entries(self):
+        with self.a.transaction(force_rollback=True):
+            self.a.execute("""
+                create function found_by_index() returns bigint language plpgsql volatile set enable_seqscan = off as
+                    'begin return (select count(*) from plain where code = 10000 + 1200 * 7 % 2600); end';
+                create function late(id int) returns bigint language plpgsql stable as
+                    'begin return case id when 2599 then found_by_index() else 0 end; end';
+                update plain set code = code + 10000, kind = late(id)""")
+            self.assertEqual(self.value("select kind from plain where id = 2599"), 1)
+
     def test_the_indexes_follow_each_kind_of_change(self):
         self.a.execute("delete from whole; " + FILL.format("whole"))
         changes = {
@@ -240,11 +250,11 @@ class LargeChangesInOneShard(Scenarios, AssumesStableLeaders, unittest.TestCase)
     def connect(cls, node):
         return postgres.connect(cls.database.cluster, node)
 
-    def test_a_volatile_function_behind_a_stable_one_cannot_change_the_table(self):
+    def test_a_volatile_function_behind_an_immutable_one_cannot_change_the_table(self):
         with self.assertRaisesRegex(errors.FeatureNotSupported, "a large UPDATE"), self.a.transaction():
             self.a.execute("""
                 create function hidden() returns int language plpgsql volatile as 'begin update plain set kind = 7 where id = 1500; return 0; end';
-                create function shown(id int) returns int language plpgsql stable as 'begin return case id when 2500 then hidden() else 0 end; end';
+                create function shown(id int) returns int language plpgsql immutable as 'begin return case id when 2500 then hidden() else 0 end; end';
                 update plain set kind = 8 + shown(id)""")
         self.a.execute("update plain set kind = 7 where id = 1500")
         self.check_indexes()

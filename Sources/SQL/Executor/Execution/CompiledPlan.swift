@@ -49,6 +49,7 @@ package final class CompiledPlan {
     context.runsRowByRow = statement.runsRowByRow
     context.sharesStableResults = statement.appliedRules.contains(RuleSet(.evaluateStableOnce))
     context.callsVolatileRoutine = statement.routineCalls.includeVolatile
+    context.callsStableRoutine = statement.routineCalls.includeStable
     context.leafBinding = statement.leafBinding
     context.begin(environment, parameters: [])
     defer { context.end() }

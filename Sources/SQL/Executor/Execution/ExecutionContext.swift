@@ -25,6 +25,8 @@ package final class ExecutionContext: WriteContext, SortContext {
   package var runsRowByRow = false
   /// Whether a user's function has to see the rows that the statement has written before each call.
   var callsVolatileRoutine = false
+  /// Whether it calls a stable routine, which may call a volatile one in turn.
+  var callsStableRoutine = false
   /// Whether a stable call with the same arguments has the same result for all rows (`evaluate_stable_once`).
   var sharesStableResults = false
   /// See `StatementPlan.leafBinding`.
@@ -208,7 +210,7 @@ package final class ExecutionContext: WriteContext, SortContext {
   }
 
   @inline(never) private func chooseSortedIndexWrites(forChanges count: Int) -> SortedIndexWrites? {
-    guard !callsVolatileRoutine, !modifiedTables.overlap else { return nil }
+    guard !callsVolatileRoutine, !callsStableRoutine, !modifiedTables.overlap else { return nil }
     let isLarge = SortedIndexWrites.isWorthwhile(rowCount: changedRowCount, batchCount: count, environment)
     if isLarge, sortedIndexWrites == nil { sortedIndexWrites = SortedIndexWrites(self) }
     return sortedIndexWrites

@@ -136,7 +136,7 @@ package final class TableWriter {
 
   package var primary: TableLayout { resolved.layout }
 
-  /// A statement that calls a volatile function does not sort its entries, but a function of another kind can call one.
+  /// A statement that calls a volatile or a stable function does not sort its entries, but an immutable function can call those.
   private var changedDuringSort: SQLError {
     SQLError.unsupported(
       "changing table \"\(primary.table.name)\" in a function that a large UPDATE, DELETE or MERGE of that table calls",
