@@ -244,7 +244,7 @@ final class BulkPacer {
 
   private func isClosed(_ queue: BulkQueue, of replica: Replica, lastAdmittedAt: Instant) -> Bool {
     let obstacle = obstacle(at: replica)
-    let waitsForMinority = queue.patience.waits(
+    let waitsForMinority = queue.waitCredit.waits(
       if: obstacle == .laggingMinority && lane.budget.areClientsActive, at: lane.now)
     guard obstacle == .dirtyPages || obstacle == .laggingMajority else { return waitsForMinority }
     return lane.now < lastAdmittedAt + Self.holdTimeMax

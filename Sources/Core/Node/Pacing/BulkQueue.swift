@@ -33,9 +33,9 @@ final class BulkQueue {
   var seriesAdmittedAt = Instant.zero
   /// The transaction of the last admitted command. Its last few intents are paced like the others.
   var lastTransaction: TransactionID?
-  var patience: Patience
+  var waitCredit: WaitCredit
 
-  init(at now: Instant) { patience = Patience(at: now) }
+  init(at now: Instant) { waitCredit = WaitCredit(at: now) }
 
   /// Adds a request, unless it is waiting already. The nth waiter of a transaction precedes the later ones of all others, so a load
   /// with eight requests delays another transaction by one command.
@@ -64,7 +64,7 @@ final class BulkQueue {
 
 /// Limits how long large work waits for a follower that the majority does not need: for 200 ms at a time, and for half of the time in
 /// the long run. It is a token bucket that fills while the work runs, and drains while it waits.
-struct Patience {
+struct WaitCredit {
   private static let creditMax: Int64 = 200_000_000
 
   /// In nanoseconds. It is negative after a wait that was noticed late.

@@ -18,7 +18,7 @@ struct ApplyDelayMonitor {
     var causes: [ApplyBacklog.Cause]
     var misses = 0
 
-    /// One sample is not enough, because a process that was suspended has an old backlog for a moment.
+    /// One sample is not enough, because a process that was suspended briefly has an old backlog.
     var isLasting: Bool { causes.count >= samplesMin && lastSeen - began >= lastingTime }
 
     /// Of equally frequent causes, the latest.

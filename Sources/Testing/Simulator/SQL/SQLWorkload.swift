@@ -220,7 +220,7 @@ final class SQLWorkload {
       isSame || log.mayHaveLosses, "a row lock excludes changes", "for \(mode): \(before), then \(after)")
   }
 
-  /// Returns a statement that changes several items. Some take codes that other rows of the same statement have given up.
+  /// Returns a statement that changes several items. Some take codes that other rows of the same statement have freed.
   private func changeOfMany() -> String {
     let some = clients.pick(["id % 3 = \(below(3))", "tag = \(below(Self.tags))", "code >= \(below(4 * Self.items))"])
     let nextTag = "(tag + 1) % \(Self.tags)"

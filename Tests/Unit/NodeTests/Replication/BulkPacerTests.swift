@@ -113,9 +113,9 @@ import Testing
     #expect(queue.waiters.map { $0.handle.rawValue } == [0, 4, 6, 1, 5, 2, 3, 7])
   }
 
-  @Test func patienceAllowsWaitingForHalfOfTheTime() {
-    var patience = Patience(at: .zero)
-    let waits = (1...10_000).filter { patience.waits(if: true, at: .zero + .milliseconds(UInt64($0))) }
+  @Test func theCreditAllowsWaitingForHalfOfTheTime() {
+    var credit = WaitCredit(at: .zero)
+    let waits = (1...10_000).filter { credit.waits(if: true, at: .zero + .milliseconds(UInt64($0))) }
     #expect(waits.starts(with: 1...200) && (5_000...5_200).contains(waits.count))
   }
 }
