@@ -123,8 +123,6 @@ struct PendingRequest {
   var shard: ShardID
   var operation: Operation
   var stage: RequestStage
-  /// The progress of a read that missed a page.
-  var partial: PartialRead?
   /// Whether a peer's request may be forwarded again, for example because the peer did not know the table.
   var mayForward = false
   /// Whether the preparatory step is done: the shards hold their versions, or the read timestamp is closed.
@@ -163,6 +161,9 @@ struct RequestTable {
     var request: PendingRequest?
     /// The size of the request's operation.
     var bytes = 0
+    /// The output of a read that waits. It is not part of the request, because appending to it would copy all of it while a
+    /// caller has a copy of the request.
+    var partial: PartialRead?
   }
 
   private var slots: [Slot] = []
@@ -234,12 +235,12 @@ struct RequestTable {
   mutating func setPartial(_ partial: PartialRead, of handle: RequestHandle) {
     guard holds(handle) else { return }
     partialBytes += partial.body.count
-    slots[handle.slot].request?.partial = partial
+    slots[handle.slot].partial = partial
   }
 
   /// Moves a read's partial output out of the table, so that the read can append to it without a copy.
   mutating func takePartial(of handle: RequestHandle) -> PartialRead? {
-    guard holds(handle), let partial = slots[handle.slot].request?.partial.take() else { return nil }
+    guard holds(handle), let partial = slots[handle.slot].partial.take() else { return nil }
     partialBytes -= partial.body.count
     return partial
   }
@@ -287,7 +288,7 @@ struct RequestTable {
     free.append(handle.slot)
     count -= 1
     bytes -= slots[handle.slot].bytes
-    partialBytes -= request.partial?.body.count ?? 0
+    if let partial = slots[handle.slot].partial.take() { partialBytes -= partial.body.count }
     return request
   }
 
