@@ -15,9 +15,12 @@ struct CatalogTable {
 // The requests that backup and restore need.
 
 extension Cluster {
+  /// The rows in a page of a scan. A node sends a page within one turn of a lane, so a large page delays other clients.
+  private static let pageRowCount = 1000
+
   /// Returns the next page of a scan, or nil if the table does not exist.
   func page(of table: String, snapshot: UInt64?, cursor: String?) throws(CommandError) -> [UInt8]? {
-    let query = "?limit=10000" + (cursor.map { "&cursor=" + URLText.encoded($0) } ?? "")
+    let query = "?limit=\(Self.pageRowCount)" + (cursor.map { "&cursor=" + URLText.encoded($0) } ?? "")
     let headers = [.storageSchema] + (snapshot.map { [Header("fs-read", "snapshot=\($0)")] } ?? [])
     return try call(.get, URLText.tablePath(table) + "/rows" + query, headers: headers, tolerated: ["table-not-found"])?
       .body

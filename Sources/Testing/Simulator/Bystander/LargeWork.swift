@@ -184,7 +184,7 @@ final class LargeWork {
     try run.wait(connection) { connection.machine.node?.catalog.jobs.allSatisfy(\.isOver) == true }
   }
 
-  /// Makes the requests of `fscluster backup`.
+  /// Makes the requests of `fscluster backup`, but with the largest pages that a client may ask for.
   private func scanForBackup() throws(SQLError) {
     guard case .snapshot(let snapshot)? = try call(.pinSnapshot(owner: "backup", milliseconds: 3_600_000)).resource
     else { throw SQLError(.internalError, "no snapshot was pinned") }
