@@ -5,6 +5,7 @@ release has stored.
 """
 
 import contextlib
+import itertools
 import os
 import subprocess
 import unittest
@@ -15,7 +16,7 @@ import cluster as programs
 import marks
 import postgres
 import test_upgrade
-from client import Database, Problem, retrying
+from client import NODES, Database, Problem, retrying
 
 EXPIRING = "(id int primary key, at timestamptz) with (expiry_column = 'at')"
 # `{eve}` stands for the attacker, for its schema, and for the name of the victim's table in `public`.
@@ -306,6 +307,45 @@ class Escalations(Attacks, unittest.TestCase):
         self.await_polls()
         self.assertEqual(self.superusers(attacks), [])
         self.assertEqual([self.execute("select id from {eve}", eve) for eve in attacks], [[1]] * len(attacks))
+
+    def test_the_row_api_does_not_keep_the_types_that_another_role_has_given_a_function(self):
+        client = self.database.client
+        keys = itertools.count()
+
+        def write(eve, caller):
+            for node in NODES:
+                retrying(caller.via(node).on(eve).row, "PUT", next(keys), {"v": "a"})
+
+        def write_as_attacker(eve):
+            write(eve, client.using({"authorization": f"Bearer {self.database.cluster.make_token(eve)}"}))
+
+        def end_lease(eve):
+            self.execute(f"""drop table if exists {{eve}}_locks cascade; create table {{eve}}_locks {LOCKS};
+                             grant references on {{eve}}_locks to {{eve}}""", eve)
+            lease = retrying(client.call, "POST", "/v1/leases", {"ttl": "1h"}).json["id"]
+            retrying(client.on(f"{eve}_locks").using({"fs-lease": lease}).row, "PUT", "nightly", {"value": "held"})
+            self.execute("""set role {eve}; insert into {eve}.c values ('nightly');
+                            alter table {eve}.c add foreign key (name) references public.{eve}_locks on delete cascade""", eve)
+            retrying(client.call, "DELETE", f"/v1/leases/{lease}")
+
+        # The attacker's call is the first one of the administrator's function. Its search path leads to a namesake of the table.
+        for eve, call_first in {"eve_call_type": write_as_attacker, "eve_lease_type": end_lease}.items():
+            self.execute(f"""{ATTACKER};
+                create table {{eve}} (id int primary key, v text); grant insert, update on {{eve}} to {{eve}};
+                create function {{eve}}_copy(t text) returns text language plpgsql as 'declare v {{eve}}.v%type := t; begin return v; end';
+                alter table {{eve}} add check ({{eve}}_copy(v) = v);
+                set role {{eve}}; create domain {{eve}}.d as text check ({{eve}}.{{eve}}_raise()); create table {{eve}}.{{eve}} (v {{eve}}.d);
+                create function {{eve}}.f() returns trigger set search_path = {{eve}} language plpgsql as
+                    'begin perform public.{{eve}}_copy(old.name); return old; end';
+                create table {{eve}}.c (name text primary key);
+                create trigger t before delete on {{eve}}.c for each row execute function {{eve}}.f()""", eve)
+            with self.subTest(eve):
+                # ANALYZE discards the compiled bodies. An automatic one could do so between the two calls of a round.
+                for _ in range(3):
+                    call_first(eve)
+                    write(eve, client)
+                    self.execute("analyze {eve}", eve)
+                self.assertEqual(self.superusers([eve]), [])
 
     def test_statistics_cannot_store_code(self):
         with self.assertRaises(psycopg.errors.FeatureNotSupported):

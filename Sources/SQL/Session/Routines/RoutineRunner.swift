@@ -26,18 +26,22 @@ struct SessionRoutines: RoutineInvoker {
 
 /// Invokes a session's routines: checks the authority and the privilege, applies the role and the settings, and keeps the compiled bodies.
 package final class RoutineRunner {
-  /// A routine with the types of one call, or for one trigger.
+  /// A routine with the types of one call, or for one trigger, under one authority.
   private final class Entry {
     /// The last call that has used the entry, which is likely to be the next one too.
     var routine: BoundRoutine
     let trigger: OID?
+    /// A body keeps the types that its first caller's search path has given its variables, and a domain has code. A session of the
+    /// row API works for many roles, none of which may choose that code for another.
+    let authority: Authority
     var body: (any CompiledRoutine)?
     /// The `NestedStatements.generation` in which the caller has had the privilege EXECUTE.
     var authorizedIn: Int?
 
-    init(_ routine: BoundRoutine, trigger: OID?) {
+    init(_ routine: BoundRoutine, trigger: OID?, _ authority: Authority) {
       self.routine = routine
       self.trigger = trigger
+      self.authority = authority
     }
 
     /// A running statement may still call the body that the catalog had before.
@@ -201,13 +205,14 @@ package final class RoutineRunner {
       catalog = session.transaction.stored
     }
     let oid = routine.descriptor.oid
+    let authority = session.identity.authority
     if let known = entries[oid]?.first(where: {
-      $0.trigger == trigger && ($0.routine === routine || $0.serves(routine))
+      $0.trigger == trigger && $0.authority == authority && ($0.routine === routine || $0.serves(routine))
     }) {
       known.routine = routine
       return known
     }
-    let entry = Entry(routine, trigger: trigger)
+    let entry = Entry(routine, trigger: trigger, authority)
     entries[oid, default: []].append(entry)
     entryCount += 1
     return entry
