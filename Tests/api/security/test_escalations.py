@@ -347,6 +347,21 @@ class Escalations(Attacks, unittest.TestCase):
                     self.execute("analyze {eve}", eve)
                 self.assertEqual(self.superusers([eve]), [])
 
+    def test_code_that_runs_as_its_owner_does_not_see_the_sessions_of_the_borrowed_role(self):
+        eve = "eve_observer"
+        self.execute(f"""{ATTACKER};
+            create table {{eve}} {EXPIRING}; grant trigger on {{eve}} to {{eve}};
+            set role {{eve}}; create table {{eve}}.seen (sessions bigint);
+            create function {{eve}}.look() returns trigger security definer language plpgsql as $$ begin
+                insert into {{eve}}.seen select count(*) from pg_stat_activity where usename = 'admin'; return old; end $$;
+            create trigger t after delete on public.{{eve}} for each row execute function {{eve}}.look()""", eve)
+        with postgres.connect(self.database.cluster) as session:
+            session.execute(f"insert into {eve} values (1, now())")
+            self.wait(lambda: self.execute("table {eve}.seen", eve), "the trigger has run")
+            self.assertEqual(self.execute("table {eve}.seen", eve), [0])
+            session.execute(f"set role {eve}")
+            self.assertEqual(session.execute("select count(*) from pg_stat_activity where pid = pg_backend_pid()").fetchone(), (1,))
+
     def test_statistics_cannot_store_code(self):
         with self.assertRaises(psycopg.errors.FeatureNotSupported):
             self.execute("""create function same(x int) returns int immutable language plpgsql as 'begin return x; end';

@@ -445,10 +445,11 @@ package final class SessionAccess {
   }
 
   /// Returns whether the session sees a row of a monitoring table that belongs to this user, or to no user if it is nil.
+  ///
+  /// After SET ROLE, the session user's rows stay visible. Code that acts as an owner cannot return to that user, and does not see them.
   package func canSee(rowOf owner: String?) -> Bool {
-    if [identity.user, identity.sessionUser].contains(where: { owner?.utf8.elementsEqual($0.utf8) == true }) {
-      return true
-    }
+    let viewers = statements.current.actingOwner.map { [$0] } ?? [identity.user, identity.sessionUser]
+    if viewers.contains(where: { owner?.utf8.elementsEqual($0.utf8) == true }) { return true }
     return (try? allows { $0.has(owner == nil ? .monitor : .readAllStatistics) }) ?? false
   }
 }
