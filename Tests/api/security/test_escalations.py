@@ -266,6 +266,21 @@ class Escalations(Attacks, unittest.TestCase):
                 self.assertEqual(self.execute(f"update {{eve}}_child set v = 'Y'; {found}", eve), [])
                 self.assertEqual(self.execute(f"update {{eve}}_child set v = 'x'; {found}", eve), [None])
 
+    def test_a_deletion_does_not_run_the_overload_that_an_index_function_finds(self):
+        eve = "eve_overload"
+        self.execute(f"""{ATTACKER};
+            create function {{eve}}_fold(t text) returns text immutable return lower(t);
+            create function public.{{eve}}(t varchar) returns text immutable language plpgsql as 'begin return {{eve}}_fold(t); end';
+            create table {{eve}} (v varchar); create index on {{eve}} ({{eve}}(v)); insert into {{eve}} values ('X');
+            grant create on schema public to {{eve}}; set role {{eve}};
+            create function public.{{eve}}_fold(t varchar) returns text language plpgsql as
+                'begin perform {{eve}}.{{eve}}_raise(); return lower(t); end'""", eve)
+        # PostgreSQL calls no function here.
+        with contextlib.suppress(psycopg.errors.InsufficientPrivilege):
+            self.execute("delete from {eve}", eve)
+        self.assertEqual(self.superusers([eve]), [])
+        self.assertEqual(self.execute("drop function {eve}_fold(varchar); delete from {eve} returning v", eve), ["X"])
+
     def test_an_expired_lease_does_not_run_the_code_of_another_role_as_its_owner(self):
         leases = {}
         for name in ON_LEASES:

@@ -186,11 +186,14 @@ package final class AuthoritySwitch {
     let named = NamedCode(index.expressions.flatMap { $0.objects }, of: table, in: catalog)
     let owners = TableOwners(of: table, in: catalog.stored)
     let user = identity.user
-    // The current role has chosen its own settings, and every author has its rights anyway.
+    // The current role has chosen its own settings, and every author that the index names has its rights anyway. A body can still
+    // lead to the code of another role, so the gate applies.
     if session.statement.actingOwner == nil,
       (owners.names + named.authors).allSatisfy({ $0 == user || Principal($0, in: policy).canSetRole(user) })
     {
-      return try body()
+      guard !identity.authority.testsCode else { return try body() }
+      defer { session.nested.noteScope() }
+      return try under(.owner(user, trusting: []), body)
     }
     let owner = owners.actingTable(under: policy)?.owner ?? (index.inheritedFrom == nil ? table.owner : nil)
     let role = owner ?? table.owner
