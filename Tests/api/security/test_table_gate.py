@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import itertools
 import json
 import pathlib
 import re
@@ -10,7 +11,7 @@ import tempfile
 import urllib.parse
 
 import grpc
-from psycopg.errors import SerializationFailure
+from psycopg.errors import SerializationFailure, UndefinedFunction
 
 import postgres
 import test_grpc
@@ -233,6 +234,42 @@ class TableGate(TransactionCase):
         self.assertRaises(SerializationFailure, session.execute, "select t from teams")
         session.execute("rollback")
         self.assertEqual(session.execute("select t::text from teams").fetchall(), [('("{(1)}")',)])
+
+    def test_dropping_or_changing_a_function_does_not_open_its_old_version(self):
+        self.sql.execute("create table guarded as select 'secret'::text as hidden; create role powerless; create schema closed_off")
+        changes = ["drop function {f}", "drop function {f}; create function {f}() returns text return ''",
+                   "alter function {f} security invoker; grant execute on function {f} to eve",
+                   "alter function {f} owner to powerless; grant execute on function {f} to eve",
+                   "alter function {f} set schema closed_off; grant execute on function closed_off.{f} to eve"]
+        calls = ["select {f}()", "do $$ begin raise '%', {f}(); end $$"]
+        cases = [(f"lending_{number}", change, call) for number, (change, call) in enumerate(itertools.product(changes, calls))]
+        cases.append(("kept", "grant execute on function {f} to eve", "select {f}()"))
+        for name, _, _ in cases:
+            self.sql.execute(f"""create function {name}() returns text security definer language sql as 'table public.guarded';
+                                 revoke all on function {name} from public""")
+        sessions = [self.enterContext(postgres.connect(self.cluster, user="eve", password=self.token)) for _ in cases]
+        for session in sessions:
+            session.execute("begin isolation level repeatable read; select from pg_class limit 1")
+        self.sql.execute("; ".join(change.format(f=name) for name, change, _ in cases))
+        self.assertEqual(sessions.pop().execute("select kept(); rollback").fetchall(), [("secret",)])
+        for session, (name, change, call) in zip(sessions, cases):
+            with self.subTest(change=change, call=call):
+                self.assertRaises(SerializationFailure, session.execute, call.format(f=name))
+            session.execute("rollback")
+
+    def test_a_running_statement_cannot_call_a_function_that_is_dropped(self):
+        self.sql.execute("""
+            create function lent() returns text security definer return 'secret'; revoke all on function lent from public;
+            create function patient() returns text stable language plpgsql as $$
+              begin perform pg_advisory_xact_lock(1); return lent(); end $$""")
+        session, holder = (self.enterContext(postgres.connect(self.cluster, user="eve", password=self.token)) for _ in range(2))
+        with concurrent.futures.ThreadPoolExecutor() as pool, holder.transaction():
+            holder.execute("select pg_advisory_xact_lock(1)")
+            call = pool.submit(session.execute, "select patient()")
+            self.cluster.wait(lambda: self.sql.execute("select from pg_locks where not granted").fetchall(), "the statement waits")
+            self.sql.execute("drop function lent")
+        # The server may repeat the statement.
+        self.assertRaises((SerializationFailure, UndefinedFunction), call.result)
 
     # -- monitoring
 

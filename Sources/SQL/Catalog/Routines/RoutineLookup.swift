@@ -6,7 +6,7 @@ import FSSQLTypes
 extension CatalogSnapshot {
   package var routines: [RoutineDescriptor] { routines(of: .routines) }
 
-  package func routine(_ oid: OID) -> RoutineDescriptor? { stored.index[oid]?.routine.map(withSystemTypes) }
+  package func routine(_ oid: OID) -> RoutineDescriptor? { stored.routine(oid).map(withSystemTypes) }
 
   private func routines(of group: ObjectGroup) -> [RoutineDescriptor] {
     stored.index.members(of: group).compactMap { $0.routine.map(withSystemTypes) }

@@ -176,6 +176,8 @@ package final class StoredCatalog: Sendable {
   /// The stored row of an object.
   package func row(of oid: OID) -> [UInt8]? { index[oid]?.row?.bytes() }
 
+  package func routine(_ oid: OID) -> RoutineDescriptor? { index[oid]?.routine }
+
   package func hasObject(_ oid: OID) -> Bool { index[oid] != nil }
 
   /// What an object or the statistics of a table contribute to `size`. It is zero without a stored row.

@@ -288,6 +288,25 @@ package final class SessionAccess {
     try recordAccess(requirements.filter { $0.object.kind != .database })
   }
 
+  /// Requires EXECUTE. Throws 40001 if this version of the routine lends its owner's rights, and the latest version does not.
+  ///
+  /// The access list is that of the latest version. A dropped routine has no list, and by default every role has EXECUTE.
+  func authorize(callOf routine: RoutineDescriptor) throws {
+    let transaction = session.transaction
+    let object = Securable(routine, in: transaction.database)
+    try require(anyOf: .execute, on: object)
+    guard routine.isSecurityDefiner, !isAdministrator else { return }
+    // A running statement keeps its routines, also after a nested statement has loaded a newer catalog.
+    var latest = transaction.catalog.routine(routine.oid)
+    if let superseded = try supersededDefinitions(evenUnderSamePolicy: false) {
+      latest = superseded.latestRoutine(routine.oid)
+    }
+    if let latest, latest.isSecurityDefiner, latest.owner == routine.owner, latest.schema == routine.schema { return }
+    guard try allows({ $0.inherits(routine.owner, in: object.database) }) else {
+      throw SupersededDefinitions.error(about: object, in: transaction)
+    }
+  }
+
   /// Returns what has changed since the catalog of the transaction, or nil if that cannot matter. Call it after the privileges have been
   /// checked.
   ///

@@ -258,7 +258,7 @@ package final class RoutineRunner {
           .routine(routine.declared), chosenBy: trigger?.authors ?? routine.choosers)
       }
       if trigger == nil, entry.authorizedIn != nested.generation {
-        try session.access.require(anyOf: .execute, on: Securable(routine.declared, in: session.transaction.database))
+        try session.access.authorize(callOf: routine.declared)
         entry.authorizedIn = nested.generation
       }
       return try withPrivileges(of: routine, frame.context) {

@@ -11,7 +11,7 @@ import FSTables
 ///     ALTER TABLE staff DROP pay;  GRANT SELECT ON staff TO PUBLIC;
 ///
 /// The same holds if a table has been dropped, moved or given away, if it has lost a partition, a child or an attribute of a column's
-/// type, or if a view has been replaced.
+/// type, or if a view has been replaced. `SessionAccess.authorize(callOf:)` applies the rule to SECURITY DEFINER functions.
 ///
 /// Only a role that owns both versions of a relation may use the old one. The owner of a view or of a function does not lend
 /// that exemption to its callers, whose grants were made for the latest definitions too.
@@ -48,10 +48,19 @@ package final class SupersededDefinitions {
   /// has chosen the snapshot.
   package func check(_ requirements: [Requirement]) throws {
     for requirement in requirements where isSuperseded(requirement) {
-      throw SQLError(
-        transaction.storage.fixedSnapshot == nil ? .serializationFailure : .insufficientPrivilege,
-        "\(requirement.object.description) has been changed or dropped since the snapshot", hint: "Use a new snapshot.")
+      throw Self.error(about: requirement.object, in: transaction)
     }
+  }
+
+  static func error(about object: Securable, in transaction: SQLTransaction) -> SQLError {
+    SQLError(
+      transaction.storage.fixedSnapshot == nil ? .serializationFailure : .insufficientPrivilege,
+      "\(object.description) has been changed or dropped since the snapshot", hint: "Use a new snapshot.")
+  }
+
+  /// Returns the latest definition of a routine, or nil if the routine has been dropped.
+  func latestRoutine(_ oid: OID) -> RoutineDescriptor? {
+    isShared(oid) ? latest.routine(oid) : transaction.catalog.routine(oid)
   }
 
   /// Returns the ids of the columns of a table that have been dropped since the snapshot, and that the role must not see.
