@@ -284,6 +284,49 @@ class TableGate(TransactionCase):
             waits = [wait for node in NODES for wait in monitor.via(node).call("GET", "/v1/transactions").json["lock_waits"]]
         self.assertEqual([(wait["table"], wait.get("key")) for wait in waits], [("awaited", None)])
 
+    # -- conflicts
+
+    def test_only_a_superuser_sees_the_key_of_a_conflict(self):
+        self.sql.execute("""
+            create table seen (k text primary key, v int); create table own (k int primary key, v int); grant all on seen, own to eve;
+            alter table seen enable row level security; create policy visible on seen using (v = 1);
+            create table masks (k text primary key, v int); insert into masks values ('secret1', 1), ('secret2', 2);
+            grant select (v), update (v) on masks to eve;
+            create table heads (k int primary key); insert into heads values (1); grant all on heads to eve;
+            create table tails (k text primary key, v int references heads on delete cascade); insert into tails values ('secret', 1);
+            create role chief login superuser""")
+        numbers = itertools.count()
+        insert = "insert into seen values ('secret{}', 0)"
+        cases = [("serializable", "table seen", insert, "insert into own values (0, 0); commit", "seen"),
+                 ("repeatable read", "table heads", "update masks set v = v", "update masks set v = v", "masks"),
+                 ("repeatable read", "table heads", "update tails set v = v", "delete from heads", "tails")]
+
+        def check(text, table, is_superuser):
+            self.assertIn(f"of table {table},", text)
+            self.assertEqual("secret" in text, is_superuser, text)
+
+        # A node shows the key only if it has cached the table's definition.
+        for node in NODES:
+            self.client.via(node).on("seen").scan()
+        for user in ("chief", "eve"):
+            token = self.cluster.make_token(user)
+            session = self.enterContext(postgres.connect(self.cluster, 2, user=user, password=token))
+            for isolation, read, change, write, table in cases:
+                with self.subTest(user=user, table=table):
+                    session.execute(f"rollback; begin isolation level {isolation}; {read}")
+                    self.sql.execute(change.format(next(numbers)))
+                    with self.assertRaises(SerializationFailure) as caught:
+                        session.execute(write)
+                    check(caught.exception.diag.message_detail, table, user == "chief")
+            session.execute("rollback")
+            for node in NODES:
+                with self.subTest(user=user, node=node):
+                    transaction = self.client.using({"authorization": f"Bearer {token}"}).on("seen").begin()
+                    transaction.scan()
+                    self.sql.execute(insert.format(next(numbers)))
+                    transaction.on("own").put(0, 0)
+                    check(json.dumps(self.fails("serialization-failure", transaction.via(node).commit).json), "seen", user == "chief")
+
     # -- leases
 
     def test_a_lease_deletes_only_rows_that_were_deletable_as_they_committed(self):

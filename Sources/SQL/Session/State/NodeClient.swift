@@ -174,10 +174,19 @@ package final class NodeClient: StorageSession {
       return temporary.schema?.store.failure ?? timer.interruption
         ?? SQLError(.queryCanceled, "canceling statement due to user request")
     case .problem(var problem):
+      if problem.hasConflictingKey, !showsRowKeys { problem.hideConflictingKey() }
       if problem.mentionsStorage || problem.table.map(directory.fence(of:)) == .all {
         problem = StorageNames(cachedIn: engine).translate(problem)
       }
       return (problem.code == .deadlineExceeded ? timer.interruptionAfterLateRequest : nil) ?? SQLError(problem)
+    }
+  }
+
+  /// Whether an error may have the key of any row. Both the code that can catch the error and the client must be superusers.
+  private var showsRowKeys: Bool {
+    let policy = engine.policies.latest
+    return [identity.user, identity.outerUser].allSatisfy {
+      $0 == Role.administratorName || Principal($0, in: policy).isSuperuser
     }
   }
 

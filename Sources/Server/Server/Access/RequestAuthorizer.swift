@@ -2,6 +2,7 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLStorage
 import FSSQLTypes
 import FSTables
 import FSTransport
@@ -226,6 +227,17 @@ final class RequestAuthorizer {
       }
     }
     reply.problem?.redirection = Redirection(shard: nil, epoch: redirection.epoch)
+  }
+
+  /// Removes the key of a conflict unless the caller is a superuser. The node commits a transaction without knowing its role's privileges.
+  func hideConflictingKey(in reply: inout Reply, _ handle: StreamHandle, _ connection: Connection) {
+    guard reply.problem?.hasConflictingKey == true else { return }
+    if let view = connection.transport.session?.request(handle), identities.problem(view, connection) == nil,
+      showsRowKeys(view, connection)
+    {
+      return
+    }
+    reply.problem?.hideConflictingKey()
   }
 
   /// Returns why a stream that has begun must end: its credentials or its role are no longer valid, or it has lost a role

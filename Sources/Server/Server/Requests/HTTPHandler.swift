@@ -123,13 +123,19 @@ final class HTTPHandler {
     }
     // A feed's request mostly waits for changes.
     if reply.page == nil { counters.latencies[Int(request.kind.rawValue)].record(now - request.startedAt) }
-    if reply.problem?.redirection == nil { deliver(reply, to: request) } else { redirect(request, with: reply) }
+    if reply.problem == nil || request.isUnrestricted {
+      deliver(reply, to: request)
+    } else {
+      deliverWithoutKeys(reply, to: request)
+    }
   }
 
-  @inline(never) private func redirect(_ request: PendingRequest, with original: Reply) {
+  /// Responds with a problem, after removing the keys that the caller may not read.
+  @inline(never) private func deliverWithoutKeys(_ original: Reply, to request: PendingRequest) {
     guard let connection = connections.slots[Int(request.slot)], connection.number == request.connection else { return }
     var reply = original
-    if !request.isUnrestricted { authorizer.hideBounds(in: &reply, request.stream, connection) }
+    authorizer.hideBounds(in: &reply, request.stream, connection)
+    authorizer.hideConflictingKey(in: &reply, request.stream, connection)
     deliver(reply, to: request)
   }
 
