@@ -3,7 +3,9 @@
 The reader can make each policy fail, by a setting. An error would then show that a hidden row has matched the reader's condition.
 """
 
+import concurrent.futures
 import itertools
+import time
 import unittest
 
 import psycopg
@@ -69,6 +71,10 @@ def definitions():
     yield "grant select, update on all tables in schema public to public; set enable_seqscan = off"
 
 
+def connect(address):
+    return psycopg.connect(address, autocommit=True, prepare_threshold=None)
+
+
 def outcome(session, query):
     try:
         return sorted(session.execute(query).fetchall())
@@ -95,9 +101,8 @@ class HiddenRows(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.session = cls.enterClassContext(postgres.connect(Database(cls.addClassCleanup).cluster, prepare_threshold=None))
-        address = reference.start(cls.addClassCleanup)
-        cls.reference = cls.enterClassContext(psycopg.connect(address, autocommit=True, prepare_threshold=None))
+        cls.addresses = [postgres.connection_string(Database(cls.addClassCleanup).cluster), reference.start(cls.addClassCleanup)]
+        cls.session, cls.reference = (cls.enterClassContext(connect(address)) for address in cls.addresses)
         for session in (cls.session, cls.reference):
             session.execute("".join(definitions()))
 
@@ -140,3 +145,29 @@ class HiddenRows(unittest.TestCase):
             self.assertEqual([uses_index(policy, condition) for policy in ("plain", "stable", "routine", "either")], [True, True, False, False])
         for policy, condition in itertools.product(POLICIES, ("id = 2", "name = lower(current_user)", "day > current_date - 7")):
             self.assertTrue(uses_index(policy, condition), (policy, condition))
+
+    def test_no_expression_sees_a_row_that_was_hidden_during_a_wait(self):
+        queries = [
+            "select id from TABLE t left join guesses g on seen(t.name) where id = 9 for update of t",
+            "select id, s.* from TABLE t, lateral (select seen(t.name)) s where id = 9 for update of t",
+            "select id, s.* from TABLE t left join lateral (select seen(t.name) from guesses) s on true where id = 9 for share of t",
+            "select id from (select * from TABLE) t left join guesses g on seen(t.name) where id = 9 for update of t",
+            "select id from TABLE where id = 9 and seen(name) for update",
+            "update TABLE set day = day where id = 9 and seen(name) returning id"]
+        for address in self.addresses:
+            writer, reader, observer = (self.enterContext(connect(address)) for _ in range(3))
+            writer.execute("""create function seen(name text) returns bool stable language plpgsql as $$
+                              begin raise notice '%', name; return true; end $$""")
+            notices = set()
+            reader.add_notice_handler(lambda notice: notices.add(notice.message_primary))
+            reader.execute("set role plain; set app.tenant = 7")
+            for table, query in itertools.product(("indexed", "parted"), queries):
+                hide(writer, HIDDEN[1])
+                notices.clear()
+                with concurrent.futures.ThreadPoolExecutor() as pool, writer.transaction():
+                    writer.execute(f"update {table} set tenant = 8, name = 'zebra' where id = 9")
+                    result = pool.submit(outcome, reader, query.replace("TABLE", table))
+                    while not result.done() and not observer.execute("select from pg_locks where not granted").fetchall():
+                        time.sleep(0.005)
+                with self.subTest(address=address.split()[0], table=table, query=query):
+                    self.assertEqual((result.result(), notices - {"ant"}), ([], set()))

@@ -295,10 +295,10 @@ struct SelectBinder {
     }
     guard !locks.isEmpty || !inner.locks.isEmpty else { return }
     plan = try PolicyBinder.locking(locks, recheck: inner.recheck + joins.conditions + recheck, plan, binder)
-    guard case .lock(let own, _, let conditions) = plan.operation else {
+    guard case .lock(let own, let policies, let conditions) = plan.operation else {
       preconditionFailure("the plan ends with its locks")
     }
-    plan.operation = .lock(own + inner.locks, steps: inner.steps + joins.steps, recheck: conditions)
+    plan.operation = .lock(own + inner.locks, steps: policies + inner.steps + joins.steps, recheck: conditions)
   }
 }
 

@@ -12,6 +12,8 @@ import FSSQLTypes
 /// Functions in FROM, and the rows below a LIMIT, a grouping or the like, stay as they were.
 package struct JoinRecheck {
   package enum Step {
+    /// Drops the row unless all conditions hold. No later step sees a dropped row.
+    case filter([Expression])
     /// Computes columns again.
     case compute([Projection])
     /// Sets the columns to null unless all conditions hold.
@@ -19,6 +21,7 @@ package struct JoinRecheck {
 
     func updating(_ update: (Expression) throws -> Expression) rethrows -> Step {
       switch self {
+      case .filter(let conditions): .filter(try conditions.map(update))
       case .compute(let projections):
         .compute(try projections.map { Projection(column: $0.column, value: try update($0.value)) })
       case .outerJoin(let conditions, let nullable):

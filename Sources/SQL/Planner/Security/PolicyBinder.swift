@@ -131,6 +131,8 @@ package struct PolicyBinder {
   }
 
   /// Returns the node that locks rows. These must satisfy the policies for UPDATE, also after a concurrent change.
+  ///
+  /// The policies are the first step of the recheck, so that no expression of the query sees a version that they hide.
   static func locking(_ locks: [(scan: Scan, lock: RowLock)], recheck: [Expression], _ original: Plan, _ binder: Binder)
     throws -> Plan
   {
@@ -141,7 +143,7 @@ package struct PolicyBinder {
       conditions += try policies.restrict(&input, to: [.update])
       conditions += try policies.checks(.existing, for: [.select]).map { $0.condition }
     }
-    return Plan(.lock(locks, steps: [], recheck: conditions + recheck), input)
+    return Plan(.lock(locks, steps: conditions.isEmpty ? [] : [.filter(conditions)], recheck: recheck), input)
   }
 
   /// Returns a query whose parameters are a row's columns at `positions`, and whose result is the number of the first check that

@@ -8,13 +8,14 @@ import FSVectors
 /// It runs once all tables of the batch have their latest versions, because a transaction may have changed both sides of a join.
 final class JoinRechecker {
   private enum Step {
+    case filter(Conjunction)
     case compute(ExpressionList, into: [Vector])
     case outerJoin(Conjunction, nullable: [Vector])
   }
 
   private let batch: VectorSet
+  /// The last one has the query's conditions.
   private let steps: [Step]
-  private let recheck: Conjunction
   /// Whether each row of the batch has changed. Empty while none has.
   private var isChanged: [Bool] = []
   private let selection = Selection()
@@ -23,9 +24,9 @@ final class JoinRechecker {
   init(_ steps: [JoinRecheck.Step], recheck: [Expression], in batch: VectorSet, _ plans: PlanCompiler) throws {
     let compiler = plans.expressions(for: batch)
     self.batch = batch
-    self.recheck = try Conjunction(recheck, compiler)
-    self.steps = try steps.map { step in
+    self.steps = try (steps + [.filter(recheck)]).map { step in
       switch step {
+      case .filter(let conditions): return .filter(try Conjunction(conditions, compiler))
       case .compute(let projections):
         let used = projections.filter { batch[$0.column] != nil }
         let values = try ExpressionList(used.map { $0.value }, copiesColumns: true, compiler)
@@ -49,9 +50,13 @@ final class JoinRechecker {
   /// Updates the changed rows, and drops those that fail. Returns how many of the batch's `count` rows remain.
   func finish(count: Int) throws -> Int {
     guard isChanged.contains(true) else { return count }
-    let changed = isChanged.indices.filter { isChanged[$0] }
-    for step in steps {
+    var changed = isChanged.indices.filter { isChanged[$0] }
+    var dropped: Set<Int> = []
+    for step in steps where !changed.isEmpty {
       switch step {
+      case .filter(let conditions):
+        dropped.formUnion(try failures(of: conditions, among: changed))
+        changed.removeAll { dropped.contains($0) }
       case .compute(let values, let targets):
         try values.evaluate(select(changed))
         for (target, source) in zip(targets, values.vectors) {
@@ -63,7 +68,6 @@ final class JoinRechecker {
         }
       }
     }
-    let dropped = Set(try failures(of: recheck, among: changed))
     if !dropped.isEmpty { batch.keep(select((0..<count).filter { !dropped.contains($0) })) }
     return count - dropped.count
   }
@@ -84,11 +88,10 @@ final class JoinRechecker {
   func reset() {
     begin()
     selection.reset()
-    recheck.reset()
     for step in steps {
       switch step {
       case .compute(let values, _): values.reset()
-      case .outerJoin(let conditions, _): conditions.reset()
+      case .filter(let conditions), .outerJoin(let conditions, _): conditions.reset()
       }
     }
   }
