@@ -171,3 +171,16 @@ class HiddenRows(unittest.TestCase):
                         time.sleep(0.005)
                 with self.subTest(address=address.split()[0], table=table, query=query):
                     self.assertEqual((result.result(), notices - {"ant"}), ([], set()))
+
+    def test_the_partition_of_a_row_needs_select_on_the_whole_table(self):
+        for session in (self.reference, self.session):
+            session.execute("""reset role; create role clerk;
+                create table staff (id int, grade text) partition by list (grade); create table others partition of staff default;
+                create table people (id int); create table patients () inherits (people);
+                insert into staff values (1, 'a'); insert into patients values (1); grant select (id), update on staff, people to clerk;
+                set role clerk""")
+            queries = ["select tableoid from TABLE", "select id from TABLE t where t.tableoid > 0", "update TABLE set id = 1 returning tableoid",
+                       "select t.tableoid from guesses left join TABLE t on true"]
+            for table in ("staff", "people"):
+                self.assertEqual(outcome(session, f"select id from {table}"), [(1,)])
+                self.assertEqual([outcome(session, query.replace("TABLE", table)) for query in queries], ["42501"] * len(queries))

@@ -94,6 +94,7 @@ struct ModificationTarget {
     guard used.isDisjoint(with: scan.columns) else { return true }
     // Only `ctid` uses the stored row. WHERE CURRENT OF uses the key, and needs no such privilege.
     if !used.isEmpty, used.contains(scan.rowColumn) || used.contains(scan.versionColumn) { return true }
+    if let tree = scan.partitions, used.contains(tree.tableOID) { return true }
     // A view's column can also be computed from something other than the base.
     return isThroughView && source.visible.contains { $0.value.freeColumns.isEmpty }
       && expression.contains { node in node.subquery != nil || source.visible.contains { $0.value == node } }

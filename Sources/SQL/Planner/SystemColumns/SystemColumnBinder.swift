@@ -90,7 +90,7 @@ struct SystemColumnBinder {
     // A view with INSTEAD OF triggers also has a scan.
     guard scan.partitions != nil || !scan.table.storage.isEmpty else { return nil }
     let functions = binder.context.systemColumns
-    var value: Expression
+    let value: Expression
     switch name {
     case "ctid":
       binder.rename(scan.keyColumn, to: name, of: scan.alias)
@@ -102,14 +102,22 @@ struct SystemColumnBinder {
     default: throw SQLError.unsupported("the system column \(name)")
     }
     binder.usesSystemColumns = true
-    value.access = range.columns.lazy.compactMap { $0.value.access }.first?.forSystemColumn
-    return value
+    return needingWholeTable(value, of: range)
   }
 
   private func tableOID(of range: Scope.Range) -> Expression? {
-    if let column = range.tableOID ?? range.scan?.partitions?.tableOID { return binder.reference(column) }
+    if let column = range.tableOID { return binder.reference(column) }
+    // A row's partition reveals the value of its partition key.
+    if let tree = range.scan?.partitions { return needingWholeTable(binder.reference(tree.tableOID), of: range) }
     guard let table = range.scan?.table, !table.storage.isEmpty else { return nil }
-    return ifPresent(Expression(.integer(table.oid), type: .oid), in: range)
+    return needingWholeTable(ifPresent(Expression(.integer(table.oid), type: .oid), in: range), of: range)
+  }
+
+  /// Makes a statement that reads the value need SELECT on the whole table.
+  private func needingWholeTable(_ value: Expression, of range: Scope.Range) -> Expression {
+    var tagged = value
+    tagged.access = range.columns.lazy.compactMap { $0.value.access }.first?.forSystemColumn
+    return tagged
   }
 
   /// Makes a value null where an outer join has found no row.
