@@ -184,3 +184,22 @@ class HiddenRows(unittest.TestCase):
             for table in ("staff", "people"):
                 self.assertEqual(outcome(session, f"select id from {table}"), [(1,)])
                 self.assertEqual([outcome(session, query.replace("TABLE", table)) for query in queries], ["42501"] * len(queries))
+
+    def test_maintain_shows_no_row_in_the_detail_of_an_error(self):
+        def detail(statement):
+            with self.assertRaises((psycopg.DataError, psycopg.IntegrityError)) as caught:
+                self.session.execute(statement)
+            return caught.exception.diag.message_detail or ""
+
+        self.session.execute("""reset role; create role janitor;
+            create function ratio(n int) returns int immutable language plpgsql as $$ begin return n; end $$;
+            create table kept as select 0 as n, 'zebra'::text as name; create index on kept (ratio(n));
+            create materialized view names as select name from kept; create unique index on names (name); insert into kept table kept;
+            create or replace function ratio(n int) returns int immutable language plpgsql as $$ begin return 1 / n; end $$;
+            grant maintain on kept, names to janitor""")
+        for statement in ("reindex table kept", "refresh materialized view names"):
+            with self.subTest(statement):
+                self.session.execute("reset role")
+                self.assertIn("zebra", detail(statement))
+                self.session.execute("set role janitor")
+                self.assertEqual(detail(statement), "")

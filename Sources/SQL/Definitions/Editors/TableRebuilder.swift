@@ -185,9 +185,10 @@ struct TableRebuilder {
     }
   }
 
-  /// Adds the offending row to an error about one of its values.
+  /// Adds the offending row to an error about one of its values, if the role can read that row. MAINTAIN does not allow that.
   private func naming(_ row: [Datum], of table: TableDescriptor, in error: SQLError) throws -> SQLError {
-    guard error.isDataException || error.state == .programLimitExceeded else { return error }
+    guard error.isDataException || error.state == .programLimitExceeded, try session.statement.mayShowValues(of: table)
+    else { return error }
     var named = error
     named.detail = [error.detail, try table.describe(row, session.statement)].compactMap(\.self).joined(separator: " ")
     return named
