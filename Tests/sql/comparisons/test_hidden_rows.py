@@ -172,6 +172,22 @@ class HiddenRows(unittest.TestCase):
                 with self.subTest(address=address.split()[0], table=table, query=query):
                     self.assertEqual((result.result(), notices - {"ant"}), ([], set()))
 
+    def test_explain_shows_no_work_for_the_hidden_rows_of_a_function(self):
+        def explained(statement):
+            return [line for line, in self.session.execute(f"explain (analyze, buffers, timing off, summary off) {statement}")]
+
+        self.session.execute("""reset role;
+            create function rich() returns bigint language plpgsql as $$ begin return (select sum(id) from indexed where pay > 424241); end $$""")
+        found = []
+        for values in HIDDEN:
+            hide(self.session, values)
+            self.assertIn("Buffers", str(explained("select rich()")))
+            self.session.execute("set role plain; set app.tenant = 1")
+            found.append(explained("select rich()"))
+            self.assertIn("Buffers", str(explained("table guesses")))
+        self.assertEqual(*found)
+        self.assertNotIn("Buffers", str(found))
+
     def test_the_partition_of_a_row_needs_select_on_the_whole_table(self):
         for session in (self.reference, self.session):
             session.execute("""reset role; create role clerk;

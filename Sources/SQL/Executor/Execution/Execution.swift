@@ -32,6 +32,7 @@ package final class Execution {
   package init(_ plan: CompiledPlan, parameters: [Datum], _ environment: any ExecutionEnvironment) throws {
     self.plan = plan
     plan.begin(environment, parameters: parameters)
+    noteStep()
     try plan.root.open()
     if plan.runsAtOnce { try materialize() }
   }
@@ -154,9 +155,15 @@ package final class Execution {
   }
 
   private func pull(_ wanted: Int) throws -> Int? {
+    noteStep()
     let more = try plan.root.next(wanted)
     count += more ?? 0
     return more
+  }
+
+  /// Lets an enclosing EXPLAIN ANALYZE know that its traffic can depend on hidden rows.
+  private func noteStep() {
+    if statement.hidesRows { plan.context.environment.traffic.restrictedSteps += 1 }
   }
 
   /// An operator that has thrown cannot continue, and the rows so far are not the result.

@@ -17,6 +17,8 @@ struct PlanExplainer {
   private let context: StatementContext
   /// Whether estimates, and the counts of all nodes but the top one, would describe rows that the user must not see.
   private let hidesNumbers: Bool
+  /// Whether the blocks and the shards would do so. They include those of the statements that functions and triggers have run.
+  private let hidesTraffic: Bool
   private var deparser: Deparser
   /// The subqueries and common tables that have been shown. Never iterated.
   private var explained: Set<ObjectIdentifier> = []
@@ -39,7 +41,9 @@ struct PlanExplainer {
     self.profile = profile
     self.context = context
     groups = ExplainedGroups(context.session.node, in: context.database)
-    hidesNumbers = try statement.hidesRows && !context.isSuperuser()
+    let hasRestrictedSteps = profile.map { $0.total.traffic.restrictedSteps > 0 } ?? false
+    hidesTraffic = try (statement.hidesRows || hasRestrictedSteps) && !context.isSuperuser()
+    hidesNumbers = hidesTraffic && statement.hidesRows
     deparser = Deparser(columns: statement.columns, context: context)
     deparser.qualifiesColumns = Set(statement.columns.compactMap(\.qualifier)).count > 1
     deparser.parameters = parameters
@@ -59,7 +63,7 @@ struct PlanExplainer {
     }
     if options.showsMemory { totals += memoryProperties(bytes: planBytes) }
     if options.showsSummary {
-      if let profile, !hidesNumbers { totals.append(.count("Shards", profile.total.shards.count)) }
+      if let profile, !hidesTraffic { totals.append(.count("Shards", profile.total.shards.count)) }
       totals.append(.time("Planning Time", planningTime))
     }
     if let serialization { totals.append(serialization.property(showsTime: options.showsTime)) }
@@ -204,6 +208,7 @@ struct PlanExplainer {
     if options.showsCosts { node.addEstimates(of: plan, width: outputs.reduce(0) { $0 + width(of: $1) }) }
     guard let actual else { return }
     node.add(actual, showsTime: options.showsTime)
+    guard !hidesTraffic else { return }
     if !actual.shards.isEmpty { node.details.append(.count("Shards", actual.shards.count)) }
     if options.showsBuffers { node.addBuffers(actual.traffic, as: options.format) }
   }

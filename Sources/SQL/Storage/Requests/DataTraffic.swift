@@ -6,6 +6,9 @@ package struct DataTraffic {
   package private(set) var blocksReceived = 0
   package var temporaryBytesRead = 0
   package var temporaryBytesWritten = 0
+  /// How often a plan has run that hides rows by a policy or a security barrier view. Unless this is zero, the other counts can show
+  /// whether hidden rows match the reader's conditions.
+  package var restrictedSteps = 0
 
   /// The size of PostgreSQL's blocks, with which plan viewers convert the counts.
   private static var blockBytes: Int { 8 << 10 }
@@ -19,6 +22,7 @@ package struct DataTraffic {
     blocksReceived += end.blocksReceived - start.blocksReceived
     temporaryBytesRead += end.temporaryBytesRead - start.temporaryBytesRead
     temporaryBytesWritten += end.temporaryBytesWritten - start.temporaryBytesWritten
+    restrictedSteps += end.restrictedSteps - start.restrictedSteps
   }
 
   package mutating func count(_ result: SessionResult) {
