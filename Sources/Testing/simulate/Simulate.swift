@@ -60,6 +60,7 @@ struct Simulate: ParsableCommand {
   var cacheMib: Int?
   @Flag(help: "List the scenarios: failure mode, name and number of seeds.") var listScenarios =
     false
+  @Flag(help: "List the values of --focus, one per line.") var listFocuses = false
   @Flag(help: "Print the trace of each run.") var trace = false
   @Option(help: "Inject only the planned faults with these numbers, e.g. 3,17.") var faults: String?
   @Flag(help: "Find a minimal set of faults that makes --seed fail.") var shrink = false
@@ -72,6 +73,10 @@ struct Simulate: ParsableCommand {
     if checkHistory { return try checkHistoryOnStandardInput() }
     if listBugs {
       for name in SimulatorProgram.bugs { print(name) }
+      return
+    }
+    if listFocuses {
+      for focus in SQLFocus.allCases { print(focus.rawValue) }
       return
     }
     if listScenarios {

@@ -14,6 +14,7 @@ import unittest
 import urllib.parse
 import uuid
 
+import seeds
 from cluster import FSCLUSTER, Cluster
 
 EXPORTS = pathlib.Path(__file__).parent / "exports"
@@ -209,7 +210,7 @@ class Values(ImportCase):
     def test_export_then_import_is_the_identity(self):
         """FS_SEEDS=100 runs more seeds."""
         variants = ((".ndjson", ()), (".csv", ()), (".csv", ("--delimiter", ".", "--null", "0")), (".tsv", ("--null", "\\N")))
-        for seed in range(int(os.environ.get("FS_SEEDS", len(KEY_TYPES)))):
+        for seed in seeds.seeds(0, int(os.environ.get("FS_SEEDS", len(KEY_TYPES)))):
             generator = Generator(seed)
             columns, key = generator.schema(KEY_TYPES[seed % len(KEY_TYPES)])
             source = self.create(columns, key)

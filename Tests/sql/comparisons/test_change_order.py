@@ -9,6 +9,7 @@ import change_forms
 import marks
 import postgres
 import reference
+import seeds
 from client import Database
 from connection import Connection
 from pgoutput import Decoder
@@ -158,27 +159,27 @@ class SameOrderAsPostgreSQL(Case):
         self.compare_schema_changes("wal2json")
 
     def test_pgoutput(self):
-        self.compare("pgoutput", seed=1, count=30, publication=f"table {', '.join(change_forms.PUBLISHED)}")
+        self.compare("pgoutput", seed=seeds.seed(1), count=30, publication=f"table {', '.join(change_forms.PUBLISHED)}")
 
     def test_test_decoding(self):
-        self.compare("test_decoding", seed=2, count=20)
+        self.compare("test_decoding", seed=seeds.seed(2), count=20)
 
     def test_wal2json(self):
-        self.compare("wal2json", seed=3, count=20)
+        self.compare("wal2json", seed=seeds.seed(3), count=20)
 
     COUNT = 2000 if os.environ.get("FS_LONG") else 250
 
     @marks.full
     def test_pgoutput_through_the_root(self):
-        self.compare("pgoutput", seed=4, count=self.COUNT, publication="all tables with (publish_via_partition_root)")
+        self.compare("pgoutput", seed=seeds.seed(4), count=self.COUNT, publication="all tables with (publish_via_partition_root)")
 
     @marks.full
     def test_more_of_test_decoding(self):
-        self.compare("test_decoding", seed=5, count=self.COUNT)
+        self.compare("test_decoding", seed=seeds.seed(5), count=self.COUNT)
 
     @marks.full
     def test_more_of_wal2json(self):
-        self.compare("wal2json", seed=6, count=self.COUNT)
+        self.compare("wal2json", seed=seeds.seed(6), count=self.COUNT)
 
 
 class Recording(Case):

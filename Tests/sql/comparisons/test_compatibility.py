@@ -14,6 +14,7 @@ import postgres
 import reference
 import rules
 import scripts
+import seeds
 import sqllogictest
 from client import Database
 from connection import Connection
@@ -34,7 +35,7 @@ class Scripts(unittest.TestCase):
 
     def check_with_stale_catalogs(self, change):
         """The session is on a follower, where each check of the catalog travels with a request (Docs/Internals/Testing.md)."""
-        switch = {"FS_TEST_STALE_CATALOG": f"{change}:{os.environ.get('FS_SEED', 1)}"}
+        switch = {"FS_TEST_STALE_CATALOG": f"{change}:{seeds.seed(1)}"}
         settings = postgres.connection_string(Database(self.addCleanup, dict.fromkeys((1, 2, 3), switch)).cluster, 2)
         self.assertEqual(sum(scripts.run(settings, path, False, allows_schema_conflicts=change == "related") for path in SCRIPTS), 0)
 
@@ -63,7 +64,7 @@ class Compatibility(unittest.TestCase):
         return differential.compare(self.server, self.reference, seed, count, [("split", self.split)], kernels)
 
     def test_a_thousand_random_statements(self):
-        self.assertEqual(len(self.compare(seed=0, count=1000)), 0)
+        self.assertEqual(len(self.compare(seed=seeds.seed(0), count=1000)), 0)
 
     @marks.full
     @unittest.skipUnless(os.environ.get("SQLLOGICTEST"), "SQLLOGICTEST is not set")
@@ -76,12 +77,12 @@ class Compatibility(unittest.TestCase):
     @marks.full
     @unittest.skipUnless(os.environ.get("POSTGRES_18"), "POSTGRES_18 is not set to the connection string of such a server")
     def test_random_statements_of_later_versions(self):
-        self.assertEqual(len(differential.compare(self.server, os.environ["POSTGRES_18"], seed=0, count=3000, newer=True)), 0)
+        self.assertEqual(len(differential.compare(self.server, os.environ["POSTGRES_18"], seed=seeds.seed(0), count=3000, newer=True)), 0)
 
     @marks.full
     def test_random_statements(self):
         problems = []
-        for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
+        for seed in seeds.seeds(1, 11 if os.environ.get("FS_LONG") else 2):
             problems += self.compare(seed, 10_000)
         self.assertEqual(len(problems), 0)
 
@@ -90,41 +91,41 @@ class Compatibility(unittest.TestCase):
         """A serializable transaction reads only by requests, so every scan of several partitions reads ahead."""
         Connection(self.server).require("alter database filestore set filestore.shard_by = 'partition';"
                                         "alter database filestore set default_transaction_isolation = 'serializable'")
-        self.assertEqual(len(differential.compare(self.server, self.reference, seed=0, count=1000)), 0)
+        self.assertEqual(len(differential.compare(self.server, self.reference, seed=seeds.seed(0), count=1000)), 0)
 
     @marks.full
     def test_random_statements_with_and_without_kernels(self):
         problems = []
-        for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
+        for seed in seeds.seeds(1, 11 if os.environ.get("FS_LONG") else 2):
             problems += self.compare(seed, 2_000, kernels=True)
         self.assertEqual(len(problems), 0)
 
     def test_the_optimizers_rules(self):
-        self.assertEqual(len(rules.compare(self.server, self.reference, seed=0, count=600, reaches_all=False)), 0)
+        self.assertEqual(len(rules.compare(self.server, self.reference, seed=seeds.seed(0), count=600, reaches_all=False)), 0)
 
     @marks.full
     def test_every_rule_of_the_optimizer(self):
         count = 40_000 if os.environ.get("FS_LONG") else 8_000
-        self.assertEqual(len(rules.compare(self.server, self.reference, seed=1, count=count)), 0)
+        self.assertEqual(len(rules.compare(self.server, self.reference, seed=seeds.seed(1), count=count)), 0)
 
     @marks.full
     def test_the_optimizers_rules_on_split_tables(self):
-        self.assertEqual(len(rules.compare(self.server, self.reference, seed=2, count=2_000, reaches_all=False, layout=self.split)), 0)
+        self.assertEqual(len(rules.compare(self.server, self.reference, seed=seeds.seed(2), count=2_000, reaches_all=False, layout=self.split)), 0)
 
     @marks.full
     def test_printed_definitions_keep_their_meaning(self):
-        problems, compared = definitions.compare(self.server, self.reference, seed=1, count=3000)
+        problems, compared = definitions.compare(self.server, self.reference, seed=seeds.seed(1), count=3000)
         self.assertEqual(problems, [])
         self.assertGreater(compared, 1500)
 
     @marks.full
     def test_statements_with_other_literals(self):
         count = 5000 if os.environ.get("FS_LONG") else 400
-        self.assertEqual(len(literals.compare(self.server, self.reference, seed=1, count=count)), 0)
+        self.assertEqual(len(literals.compare(self.server, self.reference, seed=seeds.seed(1), count=count)), 0)
 
     @marks.full
     def test_damaged_statements_get_ordinary_errors(self):
-        self.assertEqual(mutations.run(self.server, seed=1, count=100_000 if os.environ.get("FS_LONG") else 10_000), [])
+        self.assertEqual(mutations.run(self.server, seed=seeds.seed(1), count=100_000 if os.environ.get("FS_LONG") else 10_000), [])
 
     def split(self, fill):
         """Creates the tables and indexes, and spreads each one that has rows over two shards with different leaders."""

@@ -7,6 +7,7 @@ import extension_forms as forms
 import postgres
 import psycopg
 import reference
+import seeds
 import test_tools
 from client import Database
 from connection import Connection
@@ -37,13 +38,13 @@ class PathsAndSets(unittest.TestCase):
         return theirs.rows
 
     def test_random_expressions(self):
-        generator = random.Random(1)
+        generator = random.Random(seeds.seed(1))
         for form in forms.forms(forms.EXPRESSIONS):
             for _ in range(20):
                 self.compare(f"select {forms.fill(generator, form)}")
 
     def test_indexes_find_the_rows_that_postgresql_finds_without_them(self):
-        generator = random.Random(2)
+        generator = random.Random(seeds.seed(2))
         self.ours.require("set enable_seqscan = off")
         self.addCleanup(self.ours.require, "reset enable_seqscan")
         for type, index in ("ltree", "gist (v)"), ("ltree[]", "gist (v)"), ("int4[]", "gist (v)"), ("int4[]", "gin (v gin__int_ops)"):

@@ -5,6 +5,7 @@ import unittest
 
 import postgres
 import reference
+import seeds
 from client import Database
 from connection import Connection
 
@@ -46,7 +47,7 @@ class TextSearch(unittest.TestCase):
         expected = Connection(reference.start(self.addCleanup))
         for connection in (self.server, expected):
             connection.require("create extension pg_trgm; set default_text_search_config = english")
-        for seed in range(300):
+        for seed in seeds.seeds(0, 300):
             for query in random_queries(seed):
                 with self.subTest(query):
                     self.assertEqual(self.server.require(query).rows, expected.require(query).rows)
