@@ -3,6 +3,7 @@ import FSCheckers
 import FSNode
 import FSPrimitives
 import FSRaft
+import FSStore
 import FSTables
 
 // The end of a run: all faults heal, and the cluster must then recover completely.
@@ -58,8 +59,11 @@ extension Simulation {
       // A message that was lost on an open link is not sent again. Its SQL session waits for the timeout of 30 seconds, and its
       // intents delay a split until then.
       if now < healedAt + .seconds(35), sql?.hasRequest(sentBy: healedAt) == true { unblockedAt = now }
-      // With a limit of one byte, splitting ends only when each row has its own shard. The rows bound these extensions.
-      if traits.splitBytes == 1, let shards = leader(of: Node.systemShard)?.node?.shards.count, shards > mostShards {
+      // A shard's rows are estimated in whole pages. With a smaller limit, splitting can thus go on until each row, or each part of a
+      // tally, has its own shard. The rows bound these extensions.
+      if traits.splitBytes < Store.pageBytes, let shards = leader(of: Node.systemShard)?.node?.shards.count,
+        shards > mostShards
+      {
         mostShards = shards
         unblockedAt = now
       }
