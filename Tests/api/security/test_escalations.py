@@ -281,6 +281,26 @@ class Escalations(Attacks, unittest.TestCase):
         self.assertEqual(self.superusers([eve]), [])
         self.assertEqual(self.execute("drop function {eve}_fold(varchar); delete from {eve} returning v", eve), ["X"])
 
+    def test_the_overload_that_a_deletion_finds_leaves_nothing_in_the_session(self):
+        traps = {
+            "eve_deferred": "insert into {eve}.queue default values",
+            "eve_temporary": "create temporary view {eve} as select {eve}.{eve}_raise()"}
+        for eve, trap in traps.items():
+            self.execute(f"""{ATTACKER};
+                create function {{eve}}_fold(t text) returns text immutable return lower(t);
+                create function public.{{eve}}(t varchar) returns text immutable language plpgsql as 'begin return {{eve}}_fold(t); end';
+                create table {{eve}} (v varchar); create index on {{eve}} ({{eve}}(v)); insert into {{eve}} values ('X');
+                grant create on schema public to {{eve}}; set role {{eve}}; create table {{eve}}.queue ();
+                create constraint trigger t after insert on {{eve}}.queue initially deferred for each row execute function {{eve}}.up();
+                create function public.{{eve}}_fold(t varchar) returns text security definer language plpgsql as $$ begin
+                    begin {trap}; exception when insufficient_privilege or feature_not_supported then null; end;
+                    return lower(t); end $$""", eve)
+            with self.subTest(eve), postgres.connect(self.database.cluster) as session:
+                # PostgreSQL calls no function here.
+                self.assertEqual(session.execute(f"delete from {eve}").rowcount, 1)
+                session.execute(f"table {eve}")
+                self.assertEqual(self.superusers([eve]), [])
+
     def test_an_expired_lease_does_not_run_the_code_of_another_role_as_its_owner(self):
         leases = {}
         for name in ON_LEASES:

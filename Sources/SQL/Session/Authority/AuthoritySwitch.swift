@@ -187,13 +187,13 @@ package final class AuthoritySwitch {
     let owners = TableOwners(of: table, in: catalog.stored)
     let user = identity.user
     // The current role has chosen its own settings, and every author that the index names has its rights anyway. A body can still
-    // lead to the code of another role, so the gate applies.
+    // lead to the code of another role, so the gate applies. If that code is SECURITY DEFINER, it passes the gate, and must leave
+    // nothing in the session.
     if session.statement.actingOwner == nil,
       (owners.names + named.authors).allSatisfy({ $0 == user || Principal($0, in: policy).canSetRole(user) })
     {
       guard !identity.authority.testsCode else { return try body() }
-      defer { session.nested.noteScope() }
-      return try under(.owner(user, trusting: []), body)
+      return try asOwner(user, trusting: [], with: session.settings.current, allowing: .rowsAsOwner, body)
     }
     let owner = owners.actingTable(under: policy)?.owner ?? (index.inheritedFrom == nil ? table.owner : nil)
     let role = owner ?? table.owner

@@ -6,8 +6,8 @@ import FSSQLTypes
 /// What the routines that a statement calls may change. A schema change works on descriptors and rows that it has read before.
 package enum RoutineAccess {
   case everything, rows, nothing
-  /// The routines run as the owner of a materialized view. They must leave nothing in the session that runs later with the
-  /// rights of the client.
+  /// The routines run as the owner of a materialized view, or for the index entries of a removed row. They must leave nothing in
+  /// the session that runs later with the rights of the client.
   case rowsAsOwner
 
   package init(during definition: Syntax.Definition) {
