@@ -240,6 +240,7 @@ class TableGate(TransactionCase):
         changes = ["drop function {f}", "drop function {f}; create function {f}() returns text return ''",
                    "alter function {f} security invoker; grant execute on function {f} to eve",
                    "alter function {f} owner to powerless; grant execute on function {f} to eve",
+                   "alter function {f} set search_path = pg_catalog, pg_temp; grant execute on function {f} to eve",
                    "alter function {f} set schema closed_off; grant execute on function closed_off.{f} to eve"]
         calls = ["select {f}()", "do $$ begin raise '%', {f}(); end $$"]
         cases = [(f"lending_{number}", change, call) for number, (change, call) in enumerate(itertools.product(changes, calls))]

@@ -26,7 +26,7 @@ package struct RoutineDescriptor: Codable, Sendable {
   }
 
   /// A SET clause. The value has the form that `set_config` takes.
-  package struct Setting: Codable, Sendable {
+  package struct Setting: Codable, Equatable, Sendable {
     package var name: String
     package var value: String
 

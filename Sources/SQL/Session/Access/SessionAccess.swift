@@ -288,7 +288,8 @@ package final class SessionAccess {
     try recordAccess(requirements.filter { $0.object.kind != .database })
   }
 
-  /// Requires EXECUTE. Throws 40001 if this version of the routine lends its owner's rights, and the latest version does not.
+  /// Requires EXECUTE. Throws 40001 if this version of the routine lends its owner's rights, and the latest version does not
+  /// lend them in the same way.
   ///
   /// The access list is that of the latest version. A dropped routine has no list, and by default every role has EXECUTE.
   func authorize(callOf routine: RoutineDescriptor) throws {
@@ -301,7 +302,12 @@ package final class SessionAccess {
     if let superseded = try supersededDefinitions(evenUnderSamePolicy: false) {
       latest = superseded.latestRoutine(routine.oid)
     }
-    if let latest, latest.isSecurityDefiner, latest.owner == routine.owner, latest.schema == routine.schema { return }
+    // A SET clause can be what keeps the caller's search path away from the owner's rights.
+    if let latest, latest.isSecurityDefiner, latest.owner == routine.owner, latest.schema == routine.schema,
+      latest.settings == routine.settings
+    {
+      return
+    }
     guard try allows({ $0.inherits(routine.owner, in: object.database) }) else {
       throw SupersededDefinitions.error(about: object, in: transaction)
     }
