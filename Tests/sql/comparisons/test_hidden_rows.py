@@ -212,8 +212,14 @@ class HiddenRows(unittest.TestCase):
             create table kept as select 0 as n, 'zebra'::text as name; create index on kept (ratio(n));
             create materialized view names as select name from kept; create unique index on names (name); insert into kept table kept;
             create or replace function ratio(n int) returns int immutable language plpgsql as $$ begin return 1 / n; end $$;
-            grant maintain on kept, names to janitor""")
-        for statement in ("reindex table kept", "refresh materialized view names"):
+            create function slot(n int) returns int immutable language plpgsql as $$ begin return n; end $$;
+            create table booked (n int, name text, exclude (slot(n) with =, name with =)); insert into booked values (1, 'zebra'), (2, 'zebra');
+            create or replace function slot(n int) returns int immutable language plpgsql as $$ begin return 0; end $$;
+            create table noted (name text check (name = ''));
+            create function note(name text) returns text language sql as 'insert into public.noted values (name) returning name';
+            create materialized view notes as select note(name) from kept with no data;
+            grant maintain on kept, names, booked, notes to janitor; grant select on notes to janitor""")
+        for statement in ("reindex table kept", "reindex table booked", "refresh materialized view names", "refresh materialized view notes"):
             with self.subTest(statement):
                 self.session.execute("reset role")
                 self.assertIn("zebra", detail(statement))

@@ -77,24 +77,14 @@ struct MaterializedViewEditor {
           hint: "Run DISCARD TEMP first.")
       }
     }
-    let count = try insertRows(of: table)
+    let count = try editor.session.authority.refreshing(table) { () -> Int in
+      let bound = try Binder(editor.statement, names: editor.names).bindRefresh(of: table)
+      let plan = try Optimizer.optimize(bound, editor.statement)
+      try editor.access.authorize(plan.requirements)
+      try editor.transaction.prepare(for: plan)
+      return try Execution(plan, parameters: [], editor.statement).count
+    }
     try editor.updateTable(oid) { $0.materialized?.isPopulated = true }
     return count
-  }
-
-  /// Runs the view's query as its owner. A duplicate key is shown only to a caller that can read the view.
-  private func insertRows(of table: TableDescriptor) throws -> Int {
-    do {
-      return try editor.session.authority.refreshing(table) { () -> Int in
-        let bound = try Binder(editor.statement, names: editor.names).bindRefresh(of: table)
-        let plan = try Optimizer.optimize(bound, editor.statement)
-        try editor.access.authorize(plan.requirements)
-        try editor.transaction.prepare(for: plan)
-        return try Execution(plan, parameters: [], editor.statement).count
-      }
-    } catch var error as SQLError where error.state == .uniqueViolation {
-      if (try? editor.statement.mayShowValues(of: table)) != true { error.detail = nil }
-      throw error
-    }
   }
 }

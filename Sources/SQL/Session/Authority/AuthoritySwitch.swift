@@ -151,14 +151,33 @@ package final class AuthoritySwitch {
     _ indexes: [IndexDescriptor], of table: TableDescriptor, _ body: () throws -> Result
   ) throws -> Result {
     let named: [OID] = indexes.flatMap { $0.expressions }.flatMap { $0.objects }
-    guard !named.isEmpty else { return try acting(as: table.owner, body) }
-    return try rebuilding(table, naming: named, allowing: .nothing, body)
+    return try hidingValues(of: table) {
+      guard !named.isEmpty else { return try acting(as: table.owner, body) }
+      return try rebuilding(table, naming: named, allowing: .nothing, body)
+    }
   }
 
   /// Evaluates the query and the indexes of a materialized view as its owner.
   package func refreshing<Result>(_ table: TableDescriptor, _ body: () throws -> Result) throws -> Result {
     let named: [OID] = (table.definingView?.dependencies ?? []) + table.storedExpressions.flatMap { $0.objects }
-    return try rebuilding(table, naming: named, allowing: .rowsAsOwner, body)
+    return try hidingValues(of: table) { try rebuilding(table, naming: named, allowing: .rowsAsOwner, body) }
+  }
+
+  /// Removes the detail of a violated constraint or check option unless the caller may see its values. Within `body`, the owner's
+  /// rights have decided about that detail, but the error goes to the caller, which may only have MAINTAIN.
+  private func hidingValues<Result>(of table: TableDescriptor, _ body: () throws -> Result) throws -> Result {
+    do { return try body() } catch var error as SQLError where ["23", "44"].contains(error.state.code.prefix(2)) {
+      if (try? mayShowDetail(of: error, whileRebuilding: table)) != true { error.detail = nil }
+      throw error
+    }
+  }
+
+  /// The functions of a refresh can write to other tables. Only a caller with the owner's rights gets the values of those.
+  private func mayShowDetail(of error: SQLError, whileRebuilding table: TableDescriptor) throws -> Bool {
+    guard try access.mayShowValues(of: table) else { return false }
+    if error.table == table.name, error.schema == session.transaction.catalog.schema(table.schema)?.name { return true }
+    let object = access.securable(.table(table))
+    return try access.allows { $0.owns(object) }
   }
 
   /// A client that has the owner's rights anyway gets the rules of PostgreSQL 15, and keeps its settings.
