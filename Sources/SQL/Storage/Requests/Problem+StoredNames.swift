@@ -21,10 +21,12 @@ extension Problem {
     let words = detail.utf8.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false).map {
       String(utf8: $0)
     }
-    guard let start = words.indices.first(where: { words[$0...].starts(with: ["row", path, "of", "table"]) }) else {
-      return
-    }
-    detail = (words[..<start] + ["a", "row"] + words[(start + 2)...]).joined(separator: " ")
     key = nil
+    if let start = words.indices.first(where: { words[$0...].starts(with: ["row", path, "of", "table"]) }) {
+      detail = (words[..<start] + ["a", "row"] + words[(start + 2)...]).joined(separator: " ")
+    } else {
+      // A detail of an unknown form may have the key anywhere.
+      detail = "the transaction conflicts with another one; retry it"
+    }
   }
 }
