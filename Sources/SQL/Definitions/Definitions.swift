@@ -16,10 +16,12 @@ package struct Definitions: DefinitionCommands {
   }
 
   private func run(_ definition: Syntax.Definition, with editor: SchemaEditor) throws -> CommandTag {
-    let tag = try editor.run(definition)
-    let isDrop = if case .drop = definition { true } else { false }
-    try ExpiryEditor(editor).finishStatement(announces: isDrop)
-    return tag
+    try EditValidator(editor.transaction).validating(definition.onlyDrops ? .warning : .error) {
+      let tag = try editor.run(definition)
+      let isDrop = if case .drop = definition { true } else { false }
+      try ExpiryEditor(editor).finishStatement(announces: isDrop)
+      return tag
+    }
   }
 
   package func ignoresConcurrency(of definition: Syntax.Definition, _ session: SessionState) throws -> Bool {
@@ -31,9 +33,12 @@ package struct Definitions: DefinitionCommands {
   }
 
   package func run(_ change: Syntax.AccessChange, _ session: SessionState) throws {
-    try change.run(session)
-    // DROP OWNED can take an index with it, and REASSIGN OWNED can pause expiry.
-    try ExpiryEditor(SchemaEditor(session)).finishStatement(announces: true)
+    let isDrop = if case .dropOwned = change { true } else { false }
+    try EditValidator(session.transaction).validating(isDrop ? .warning : .error) {
+      try change.run(session)
+      // DROP OWNED can take an index with it, and REASSIGN OWNED can pause expiry.
+      try ExpiryEditor(SchemaEditor(session)).finishStatement(announces: true)
+    }
   }
 
   package func analyze(_ targets: [Syntax.MaintenanceTarget], _ session: SessionState) throws {
@@ -66,5 +71,18 @@ package struct Definitions: DefinitionCommands {
   package func adopt(created storage: Table, isRepeated: Bool, _ session: SessionState) throws {
     let adopter = TableAdopter(SchemaEditor(session, hasShortSteps: true))
     try isRepeated ? adopter.resumeCreation(of: storage) : adopter.adopt(created: storage)
+  }
+}
+
+extension Syntax.Definition {
+  /// Whether the statement removes objects, columns or constraints, and does nothing else.
+  fileprivate var onlyDrops: Bool {
+    guard case .alterTable(_, let changes, _) = self else { return tag.hasPrefix("DROP ") }
+    return changes.allSatisfy { change in
+      switch change {
+      case .dropColumn, .dropConstraint: true
+      default: false
+      }
+    }
   }
 }

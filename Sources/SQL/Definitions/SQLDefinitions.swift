@@ -7,6 +7,7 @@
 // 2. Check the user's rights, and the objects that depend on this one.
 // 3. If the rows or an index have to change, fill a new stored table (`TableRebuilder`).
 // 4. Write the new descriptor. The commit also changes the catalog's version, which invalidates all cached plans.
+// 5. Validate the written descriptors and their neighbours (`EditValidator`).
 //
 // A stored table is created outside the transaction, and belongs to the catalog only once its claim has committed. A rollback
 // therefore needs no undo: `StorageSweeper` later removes every stored table without a claim.

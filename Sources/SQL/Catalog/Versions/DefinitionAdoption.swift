@@ -65,7 +65,7 @@ package struct DefinitionAdoption {
   /// Returns the snapshot's catalog with the newer definitions.
   package func catalog() -> StoredCatalog {
     var revision = StoredCatalog.Revision(of: known)
-    for object in objects { revision.share(object) }
+    for object in objects { revision.share(object, as: object.oid) }
     let merged = revision.finish(version: known.version, isProvisional: false)
     var newer: Set<OID> = []
     var affected: Set<OID> = []

@@ -67,9 +67,9 @@ package final class StoredCatalog: Sendable {
       replace(old, at: update.key, with: try update.row.map(decode))
     }
 
-    /// Takes an object of another version. The two versions then share its row, which is counted once.
-    mutating func share(_ object: CatalogObject) {
-      replace(index[object.oid], at: .object(object.oid), with: object.row)
+    /// Takes an object of another version, or its absence. The two versions then share its row, which is counted once.
+    mutating func share(_ object: CatalogObject?, as oid: OID) {
+      replace(index[oid], at: .object(oid), with: object?.row)
     }
 
     private mutating func replace(_ old: CatalogObject?, at key: CatalogKey, with row: CatalogRow?) {

@@ -80,7 +80,9 @@ struct ConcurrentIndexBuild {
 
   private func change<Result>(removesStorage: Bool = false, _ body: (SchemaEditor) throws -> Result) throws -> Result {
     try session.inOwnTransaction(on: database) {
-      try body(SchemaEditor(session).locking(.besideWriters(removesStorage: removesStorage)))
+      try EditValidator(session.transaction).validating(.error) {
+        try body(SchemaEditor(session).locking(.besideWriters(removesStorage: removesStorage)))
+      }
     }
   }
 

@@ -29,6 +29,7 @@ package struct DefinitionWriter {
       if !mayBeInUse { try session.nested.checkIsUnused(oid) }
       changes.runningScript?.noteWrite(of: oid, in: transaction.stored)
       guard definitions.adopted == nil || oid.isTemporary else { throw SQLError.concurrentSchemaChange }
+      changes.edit?.noteWrite(of: oid, in: transaction.stored)
     }
     try session.temporary.schema?.noteWrite(of: key, value, in: transaction.catalog)
     if key.isEntry, !key.isTemporary {

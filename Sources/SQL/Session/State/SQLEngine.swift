@@ -87,6 +87,8 @@ package final class SQLEngine: Sendable {
   let extensionDirectory: ExtensionDirectory?
   /// Nil except in tests.
   let staleCatalogFaults: StaleCatalogFaults?
+  /// Only tests set this. Every plan is then validated, and a drop fails if it would damage the catalog.
+  let validatesStrictly: Bool
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
   private let state = SessionMutex(State())
@@ -102,8 +104,10 @@ package final class SQLEngine: Sendable {
     audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
     autoAnalyze: Bool = true, largeValues: LargeValueSettings = LargeValueSettings(),
     loads: LoadSettings = LoadSettings(), subscriptions: (any SubscriptionCommands)? = nil,
-    extensionDirectory: String? = nil, codeCache: CodeCache? = nil, staleCatalogFaults: StaleCatalogFaults? = nil
+    extensionDirectory: String? = nil, codeCache: CodeCache? = nil, staleCatalogFaults: StaleCatalogFaults? = nil,
+    validatesStrictly: Bool = false
   ) {
+    self.validatesStrictly = validatesStrictly
     self.staleCatalogFaults = staleCatalogFaults
     self.extensionDirectory = extensionDirectory.map(ExtensionDirectory.init)
     self.largeValues = largeValues

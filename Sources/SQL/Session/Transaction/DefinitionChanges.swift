@@ -28,6 +28,8 @@ package final class DefinitionChanges {
   /// The OIDs that have been reserved for new objects. They outlast a rollback to a savepoint.
   package var reserved: OIDReservation?
   package var runningScript: RunningScript?
+  /// Set while `EditValidator` runs a statement.
+  var edit: CatalogEdit?
 
   var hidesStorage: Bool { !droppedStorage.isEmpty || !sealedStorage.isEmpty }
   /// The named storage that the transaction no longer sees.

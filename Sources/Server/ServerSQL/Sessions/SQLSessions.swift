@@ -129,7 +129,8 @@ final class SQLSessions: SessionRunner {
       catalogBudget: shared.catalogBudget, nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory,
       audit: audit, monitor: shared.monitor,
       autoAnalyze: shared.autoAnalyze, subscriptions: subscriptions, extensionDirectory: shared.extensionDirectory,
-      codeCache: shared.codeCache, staleCatalogFaults: shared.staleCatalogFaults)
+      codeCache: shared.codeCache, staleCatalogFaults: shared.staleCatalogFaults,
+      validatesStrictly: shared.validatesStrictly)
   }
 
   func makeHandlers(_ parts: SQLHandlerParts) -> any SQLHandlers {

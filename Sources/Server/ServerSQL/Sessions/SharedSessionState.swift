@@ -43,6 +43,8 @@ package final class SharedSessionState: SQLProvider {
     }
     return faults
   }
+  /// Test suites set this variable to `on`. No setting has the same effect.
+  let validatesStrictly = getenv("FS_TEST_VALIDATION").map { String(cString: $0) } == "on"
   /// The setting `subscription-files`.
   let subscriptionFiles: String?
   let secretKeyFile: String?

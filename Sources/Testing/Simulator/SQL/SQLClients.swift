@@ -265,7 +265,7 @@ final class SQLClients: ScriptedClient {
         plpgsql: PLpgSQL(), budget: StatementBudget(bytes: hasServerLimits ? 1 << 30 : 64 << 20),
         resultCacheBytes: 1 << 20, nonce: UInt32(truncatingIfNeeded: random.next()), autoAnalyze: !hasServerLimits,
         largeValues: hasServerLimits ? LargeValueSettings() : LargeValueWorkload.settings(seed: world.options.seed),
-        loads: hasServerLimits ? LoadSettings() : chooseLoadSettings())
+        loads: hasServerLimits ? LoadSettings() : chooseLoadSettings(), validatesStrictly: true)
       engines[machine.index] = (machine.generation, engine)
     }
     guard let engine = engines[machine.index]?.engine else { preconditionFailure("the engine exists") }

@@ -46,7 +46,8 @@ final class MemoryNode {
       version: "test", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
       plpgsql: PLpgSQL(), budget: StatementBudget(bytes: memoryBytes),
       resultCacheBytes: 1 << 20, nonce: 1,
-      spillDirectory: spillDirectory, largeValues: largeValues, loads: loads, staleCatalogFaults: staleCatalogFaults)
+      spillDirectory: spillDirectory, largeValues: largeValues, loads: loads, staleCatalogFaults: staleCatalogFaults,
+      validatesStrictly: true)
   }
 
   func raiseClusterVersion(to version: ClusterVersion) {

@@ -1,0 +1,68 @@
+import FSSQLCatalog
+import FSSQLTypes
+
+/// Validates the catalog at the end of a schema change (Docs/Decisions/0291).
+package struct EditValidator {
+  /// What happens to a statement that introduces a problem.
+  package enum Response {
+    case error
+    /// For a drop, which must be able to remove a damaged object. Under `SQLEngine.validatesStrictly`, it fails too.
+    case warning
+  }
+
+  private let transaction: SQLTransaction
+  private var node: NodeClient { transaction.node }
+
+  /// The number of small objects that are validated without leaving the lane.
+  private static let laneObjectsMax = 16
+  /// The work that is counted for one object, besides that for its size (`WorkCounter`).
+  private static let objectWork = 128
+  private static let listedProblemsMax = 8
+
+  package init(_ transaction: SQLTransaction) { self.transaction = transaction }
+
+  /// Runs a schema change, and validates the objects that it has written. Throws XX000.
+  ///
+  /// A change that a routine or a script makes inside another one is validated with that, because the catalog can be incomplete until then.
+  package func validating<Result>(_ response: Response, _ change: () throws -> Result) throws -> Result {
+    let changes = transaction.changes
+    guard changes.edit == nil else { return try change() }
+    changes.edit = CatalogEdit()
+    defer { changes.edit = nil }
+    let result = try change()
+    if let edit = changes.edit, !edit.isEmpty { try respond(to: problems(introducedBy: edit), with: response) }
+    return result
+  }
+
+  private func problems(introducedBy edit: CatalogEdit) throws -> [CatalogProblem] {
+    // The next statement or the commit would otherwise apply the writes.
+    if transaction.definitions.needsReload { try transaction.renewSnapshot() }
+    let catalog = transaction.stored
+    let objects = edit.affectedObjects(in: catalog)
+    if objects.count > Self.laneObjectsMax || !objects.allSatisfy({ catalog.isCheapToValidate($0) }) {
+      node.leaveLane()
+    }
+    let validator = CatalogValidator(catalog)
+    var found: [CatalogProblem] = []
+    for oid in objects {
+      node.charge(work: Self.objectWork + catalog.byteCount(of: .object(oid)) / 64)
+      found += validator.problems(of: oid)
+    }
+    return edit.introduced(among: found, in: catalog)
+  }
+
+  private func respond(to problems: [CatalogProblem], with response: Response) throws {
+    let lines = problems.prefix(Self.listedProblemsMax).map { "\($0.object): \($0.message)" }
+    guard let first = lines.first else { return }
+    guard response == .error || node.engine.validatesStrictly else {
+      for line in lines {
+        transaction.session.notices.add("the drop has damaged the catalog: \(line)", .internalError, severity: .warning)
+      }
+      return
+    }
+    throw SQLError(
+      .internalError, "the statement would damage the catalog: \(first)",
+      detail: lines.count > 1 ? "It would cause \(problems.count) problems:\n" + lines.joined(separator: "\n") : nil,
+      hint: "This is a bug in FileStore. The statement has had no effect.")
+  }
+}
