@@ -38,6 +38,7 @@ package enum Optimizer {
     statement.columns = environment.columns.all
     statement.appliedRules.formUnion(environment.rules.applied)
     StatementTraits.derive(for: statement, subqueries: parts.subqueries, commonTables: parts.commonTables)
+    if context.validatesPlans { try PlanValidator.check(statement) }
     return statement
   }
 }

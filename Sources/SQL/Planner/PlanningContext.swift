@@ -22,6 +22,8 @@ package protocol PlanningContext: FunctionContext {
   var nextIdentity: Function { get }
   var disabledMethods: PlanMethods { get }
   var disabledRules: RuleSet { get }
+  /// Whether the optimizer checks each of its plans. Only tests set this.
+  var validatesPlans: Bool { get }
   /// Takes a cursor's name and a table's OID, and returns the stored key of the cursor's current row.
   var currentRowKey: Function { get }
   var systemColumns: SystemColumnFunctions { get }
