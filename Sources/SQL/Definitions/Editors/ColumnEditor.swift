@@ -286,8 +286,7 @@ struct ColumnEditor {
 
   /// Replaces the expression of a generated column, and computes its values again.
   private func setGeneration(_ syntax: Syntax.Expression, at position: Int, of table: inout TableDescriptor) throws {
-    // The pending checks hold the old values.
-    try editor.transaction.foreignKeys.checkPending()
+    try editor.transaction.foreignKeys.checkPending(holding: [table.columns[position].name], of: table)
     let stored = try Binder(editor.statement, names: editor.names).storedGeneration(
       syntax, of: table.columns[position], in: table, generated: table.generatedPositions)
     try editor.depend(on: stored.objects)
@@ -318,8 +317,6 @@ struct ColumnEditor {
   /// Applies the type changes of one statement together, so each USING clause sees the original row.
   func setTypes(_ changes: [(column: String, change: Syntax.TypeChange)], of oid: OID) throws {
     let old = try editor.lockTable(oid)
-    // The pending checks hold values of the old types.
-    try editor.transaction.foreignKeys.checkPending()
     var table = old
     let binder = Binder(editor.statement, names: editor.names)
     let (scope, ids) = binder.scope(for: old)
@@ -342,6 +339,14 @@ struct ColumnEditor {
       $0.columns.map(\.collator) == $1.columns.map(\.collator)
     }
     let keepsRows = table.fitsStorage && keepsOrder && changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
+    let converted = changed.filter { position in
+      let (before, after) = (old.columns[position].type, table.columns[position].type)
+      let keepsType = before == after || before.category == .string && after.category == .string
+      return !keepsRows || !keepsType
+    }
+    if !converted.isEmpty {
+      try editor.transaction.foreignKeys.checkPending(holding: converted.map { old.columns[$0].name }, of: old)
+    }
     if keepsRows {
       try validateChecks(of: table, afterChangingTypesOf: old)
     } else {

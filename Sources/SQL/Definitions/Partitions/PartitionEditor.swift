@@ -176,9 +176,7 @@ struct PartitionEditor {
       try editor.transaction.triggers.checkHasNoEvents(.table(leaf), command: "ALTER TABLE")
     }
     try PartitionValidator(editor).checkIsNotReferenced(table)
-    // At the commit, a search of the ancestors would no longer reach the partition's rows.
-    let ancestors: [OID] = catalog.ancestors(of: table).map { $0.oid }
-    try editor.transaction.foreignKeys.checkPendingRemovals(referencedFrom: ancestors)
+    try editor.transaction.foreignKeys.extendPending(toDetached: table)
     let keys: [ForeignKeyDescriptor] = table.foreignKeys.filter { $0.inheritedFrom != nil }
     let triggers: [TriggerDescriptor] = table.triggers.filter { $0.inheritedFrom != nil }
     let binder = Binder.forInternalText(editor.statement, catalog: editor.names.catalog)

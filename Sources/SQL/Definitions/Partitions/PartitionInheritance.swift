@@ -130,8 +130,6 @@ struct PartitionInheritance {
     var copy = key
     copy.columns = key.columns.map(copier.id)
     if let position = table.foreignKeys.firstIndex(where: { $0.canStand(for: copy) }) {
-      // An adopted key no longer has checks of its own on the referenced side.
-      try editor.transaction.foreignKeys.checkPending()
       table.foreignKeys[position].inheritedFrom = key.oid
       table.foreignKeys[position].parentIndex = key.parentIndex
       try editor.save(.table(table))

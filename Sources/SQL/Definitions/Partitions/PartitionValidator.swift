@@ -60,7 +60,6 @@ struct PartitionValidator {
   func checkIsNotReferenced(_ partition: TableDescriptor) throws {
     for ancestor in catalog.ancestors(of: partition) {
       for (child, key) in editor.names.catalog.references(to: ancestor) {
-        try editor.transaction.foreignKeys.checkPending()
         guard let index = catalog.index(of: partition, inheriting: key.parentIndex) else {
           throw SQLError.invalidCatalog
         }

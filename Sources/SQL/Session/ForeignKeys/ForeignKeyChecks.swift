@@ -373,18 +373,47 @@ package final class ForeignKeyChecks {
     if state.deferred.isEmpty { releaseValues() }
   }
 
-  /// Runs all deferred checks.
-  package func checkPending() throws {
+  /// Runs all deferred checks, for the commit.
+  func checkPending() throws {
     #if PLANTED_BUGS
       if PlantedBug.deferredConflictForgotten.isPlanted { state.deferred.removeAll { $0.kind == .indexed } }
     #endif
     try checkDeferred { _ in true }
   }
 
-  /// Runs the deferred checks that search one of these tables for references to removed values.
-  package func checkPendingRemovals(referencedFrom tables: [OID]) throws {
+  /// Must precede a change of the values in some columns of a table. Runs the deferred checks of the foreign keys from or to these
+  /// columns, because they hold the old values.
+  package func checkPending(holding columns: [String], of table: TableDescriptor) throws {
+    guard !state.deferred.isEmpty else { return }
+    let catalog = session.transaction.catalog
+    // A key to a partitioned table holds the values of its partitions, and a key of one is compared with theirs.
+    let tree: [OID] = [table.oid] + catalog.stored.ancestors(of: table).map { $0.oid }
+    func isChanged(_ ids: [UInt16], of oid: OID) -> Bool {
+      guard tree.contains(oid), let owner = catalog.table(oid) else { return false }
+      return ids.contains { columns.contains(owner.column($0).name) }
+    }
     try checkDeferred { (event: Event) -> Bool in
-      (event.kind == .deleted || event.kind == .updated) && tables.contains(event.child)
+      guard let key = find(event)?.key else { return false }
+      return isChanged(key.columns, of: event.child) || isChanged(key.parentColumns, of: key.parent)
+    }
+  }
+
+  /// Must precede the detachment of a partition. At the commit, a search of its ancestors for references to removed values would no
+  /// longer reach its rows, so its own copies of their foreign keys get the same checks. Throws 53200.
+  package func extendPending(toDetached partition: TableDescriptor) throws {
+    let ancestors = session.transaction.stored.ancestors(of: partition)
+    for copy in partition.foreignKeys {
+      var original = copy
+      for ancestor in ancestors {
+        guard let above = ancestor.foreignKeys.first(where: { $0.oid == original.inheritedFrom }) else { break }
+        original = above
+      }
+      for var event in state.deferred where event.key == original.oid && original.oid != copy.oid {
+        event.key = copy.oid
+        event.child = partition.oid
+        try memory.add(event.byteCount)
+        state.deferred.append(event)
+      }
     }
   }
 

@@ -14,8 +14,8 @@ struct ForeignKeyEvent {
     case indexed
   }
 
-  let key: OID
-  let child: OID
+  var key: OID
+  var child: OID
   let kind: Kind
   /// Whether the event has an action, or else only needs a check that can be deferred.
   let isImmediate: Bool
