@@ -171,6 +171,7 @@ struct TableEditor {
     let constraints = ConstraintEditor(editor)
     let recursion = try PartitionRecursion(of: oid, isOnly: name.isOnly, editor)
     let hierarchy = try InheritanceRecursion(of: table, isOnly: name.isOnly, editor)
+    if !name.isOnly { try editor.checkHasNoEvents(below: table, reachedBy: changes) }
     func propagating(_ change: () throws -> Void) throws {
       try PartitionInheritance(editor).propagatingNewParts(of: oid, isOnly: name.isOnly) {
         try InheritedParts(editor).propagatingConstraints(of: oid, isOnly: name.isOnly, change)

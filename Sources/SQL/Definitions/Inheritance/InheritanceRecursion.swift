@@ -28,9 +28,7 @@ struct InheritanceRecursion {
   /// Locks the inheritors of a locked table. Returns nil for a table outside any hierarchy.
   init?(of table: TableDescriptor, isOnly: Bool, _ editor: SchemaEditor) throws {
     guard table.isInHierarchy else { return nil }
-    for inheritor in try InheritanceEditor(editor).lockInheritors(of: table.oid) where !isOnly {
-      try editor.transaction.triggers.checkHasNoEvents(.table(inheritor), command: "ALTER TABLE")
-    }
+    _ = try InheritanceEditor(editor).lockInheritors(of: table.oid)
     self.editor = editor
     self.isOnly = isOnly
     oid = table.oid

@@ -135,8 +135,7 @@ struct PartitionEditor {
     let exclusive = editor.locking(.exclusive)
     guard let table = try exclusive.lockTable(name) else { return }
     guard table.ofType == nil else { throw SQLError(.wrongObjectType, "cannot attach a typed table as partition") }
-    let tree: [TableDescriptor] = try [table] + exclusive.lockDescendants(of: table.oid)
-    for member in tree { try editor.transaction.triggers.checkHasNoEvents(.table(member), command: "ALTER TABLE") }
+    _ = try exclusive.lockDescendants(of: table.oid)
     try PartitionRequirements.checkPlace(of: table, below: parent, in: catalog)
     let link = try PartitionClauses(editor).link(values, of: table.name, to: parent.oid)
     try PartitionRequirements.checkDefinition(of: table, against: parent, editor)
@@ -172,9 +171,6 @@ struct PartitionEditor {
     try fenceWriters(around: parent.oid)
     try fenceWriters(below: oid)
     var table = try editor.lockTable(oid)
-    for leaf in catalog.leaves(of: table) {
-      try editor.transaction.triggers.checkHasNoEvents(.table(leaf), command: "ALTER TABLE")
-    }
     try PartitionValidator(editor).checkIsNotReferenced(table)
     try editor.transaction.foreignKeys.extendPending(toDetached: table)
     let keys: [ForeignKeyDescriptor] = table.foreignKeys.filter { $0.inheritedFrom != nil }

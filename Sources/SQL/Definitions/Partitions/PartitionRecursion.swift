@@ -17,7 +17,6 @@ struct PartitionRecursion {
   /// Locks the partitions of a locked table.
   init(of oid: OID, isOnly: Bool, _ editor: SchemaEditor) throws {
     let tables = try editor.lockDescendants(of: oid)
-    for table in tables { try editor.transaction.triggers.checkHasNoEvents(.table(table), command: "ALTER TABLE") }
     self.editor = editor
     self.oid = oid
     self.isOnly = isOnly
