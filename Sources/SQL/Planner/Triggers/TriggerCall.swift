@@ -31,6 +31,23 @@ package struct TriggerCall {
       self.authors = authors
     }
 
+    /// Returns the site with the names and types of another version of the catalog, or nil if that lacks the trigger. It has the same
+    /// columns, because a table with pending events can neither gain nor lose one.
+    package func renewed(in catalog: CatalogSnapshot) -> Site? {
+      guard let owner = catalog.owner(ofTrigger: trigger.oid),
+        let current = owner.triggers.first(where: { $0.oid == trigger.oid })
+      else { return nil }
+      let (_, schema, name) = owner.identity
+      let latest = owner.columns
+      let renamed = columns.map { (old: ColumnDescriptor) -> ColumnDescriptor in latest.first { $0.id == old.id } ?? old
+      }
+      let site = Site(
+        current, event: event, relation: relation, relationName: name, schemaName: catalog.schema(schema)?.name ?? "",
+        columns: renamed, authors: authors)
+      site.updatedColumns = updatedColumns
+      return site
+    }
+
     package func assignsAny(of ids: [UInt16]) -> Bool { updatedColumns?.contains(where: ids.contains) ?? true }
 
     package func isSame(as other: Site) -> Bool { trigger.oid == other.trigger.oid && event == other.event }

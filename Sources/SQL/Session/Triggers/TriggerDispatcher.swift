@@ -23,6 +23,8 @@ package final class TriggerDispatcher {
   private var log: EventLog?
   /// The triggers that are running, one inside the other, each with the queue from which its event comes, if any.
   private var running: [(site: TriggerCall.Site, queue: TriggerQueue?)] = []
+  /// The last result of `renewed` for each trigger. Never iterated.
+  private var renewals: [OID: (original: TriggerCall.Site, catalog: StoredCatalog, site: TriggerCall.Site?)] = [:]
 
   init(_ session: SessionState) { self.session = session }
 
@@ -35,6 +37,7 @@ package final class TriggerDispatcher {
   }
 
   func transactionEnded() {
+    if !renewals.isEmpty { renewals = [:] }
     guard log != nil else { return }
     log = nil
     state = State()
@@ -88,8 +91,8 @@ package final class TriggerDispatcher {
       if isDeferred(site) {
         try session.statement.routineAccess.checkCanLeave("a deferred trigger")
         try addDeferred(event, of: site)
-      } else if exists(site) {
-        _ = try fire(TriggerCall(site, old: event.old, new: event.new), for: queue)
+      } else if let current = mayHaveChanged(site) ? renewed(site) : site {
+        _ = try fire(TriggerCall(current, old: event.old, new: event.new), for: queue)
       }
     }
   }
@@ -104,11 +107,20 @@ package final class TriggerDispatcher {
     }
   #endif
 
-  /// The transaction has locked the trigger's relation, so only it can have dropped the trigger.
-  private func exists(_ site: TriggerCall.Site) -> Bool {
-    let transaction = session.transaction
-    guard transaction.definitions.isChanged || site.relation.isTemporary else { return true }
-    return transaction.catalog.owner(ofTrigger: site.trigger.oid) != nil
+  /// The transaction has locked the trigger's relation, so only it can have changed that during the statement.
+  private func mayHaveChanged(_ site: TriggerCall.Site) -> Bool {
+    session.transaction.definitions.isChanged || site.relation.isTemporary
+  }
+
+  /// Returns the site as the current catalog defines it, or nil if the trigger has been dropped.
+  private func renewed(_ original: TriggerCall.Site) -> TriggerCall.Site? {
+    let catalog = session.transaction.catalog
+    if let known = renewals[original.trigger.oid], known.original === original, known.catalog === catalog.stored {
+      return known.site
+    }
+    let site = original.renewed(in: catalog)
+    renewals[original.trigger.oid] = (original, catalog.stored, site)
+    return site
   }
 
   func rows(of table: TransitionTable) throws -> () throws -> [Datum]? {
@@ -166,7 +178,7 @@ package final class TriggerDispatcher {
       let (site, pending) = state.deferred[event.trigger]
       guard pending.contains(number), isCommitting || !isDeferred(site) else { continue }
       state.deferred[event.trigger].pending = (number + 1)..<pending.upperBound
-      if exists(site) { _ = try fire(TriggerCall(site, old: event.old, new: event.new), for: nil) }
+      if let current = renewed(site) { _ = try fire(TriggerCall(current, old: event.old, new: event.new), for: nil) }
     }
   }
 }
