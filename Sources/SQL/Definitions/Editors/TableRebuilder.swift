@@ -49,15 +49,25 @@ struct TableRebuilder {
 
   /// The caller has also locked the referenced table.
   func validate(_ key: ForeignKeyDescriptor, of table: TableDescriptor) throws {
-    try lookUpParents(by: key, of: table) { _, missing, reference in
-      if let first = missing.first { throw try reference.orphaned(first) }
+    try lookUpParents(by: key, of: table) { found, reference in
+      if let first = found.missing.first { throw try reference.orphaned(first) }
+      if found.hasPartlyNull { throw reference.partlyNull() }
     }
   }
 
-  /// Visits batches of a key's values in a table or its partitions, together with those that the referenced table lacks.
+  /// What one batch of referencing rows contains.
+  struct ParentLookup {
+    /// The values without a null, and those among them that the referenced table lacks.
+    let values: [[Datum]]
+    let missing: [[Datum]]
+    /// Whether a row violates MATCH FULL.
+    let hasPartlyNull: Bool
+  }
+
+  /// Visits the values of a key in a table or its partitions, in batches.
   func lookUpParents(
     by key: ForeignKeyDescriptor, of table: TableDescriptor,
-    visit: ([[Datum]], _ missing: [[Datum]], Reference) throws -> Void
+    visit: (ParentLookup, Reference) throws -> Void
   ) throws {
     for leaf in session.cachedNames.catalog.stored.leaves(of: table) {
       var own = key
@@ -65,13 +75,14 @@ struct TableRebuilder {
       let reference = try Reference(own, of: leaf, session)
       let positions = own.columns.map(leaf.position(ofColumn:))
       try copier(from: leaf).forEachBatch(positions: positions) { rows in
-        let values = try rows.compactMap { try own.values(in: $0, of: leaf, session) }
+        let values = rows.compactMap { own.values(in: $0, of: leaf) }
         // At read committed, writers may run meanwhile, and only the snapshot shows both tables at one time.
         let storage = session.transaction.storage
         let missing = try reference.missingParents(among: values) {
           try storage.isolation == .readCommitted ? storage.get($0) : storage.getLatest($0)
         }
-        try visit(values, missing, reference)
+        let hasPartlyNull = rows.contains { own.partlyNullValues(in: $0, of: leaf) != nil }
+        try visit(ParentLookup(values: values, missing: missing, hasPartlyNull: hasPartlyNull), reference)
       }
     }
   }

@@ -69,8 +69,8 @@ struct PartitionValidator {
         narrowed.parentIndex = index.oid
         let referencing = try editor.locking(.againstWriters).lockTable(child.oid)
         _ = try editor.locking(.againstWriters).lockDescendants(of: child.oid)
-        try editor.rebuilder.lookUpParents(by: narrowed, of: referencing) { values, missing, _ in
-          guard missing.count < values.count else { return }
+        try editor.rebuilder.lookUpParents(by: narrowed, of: referencing) { found, _ in
+          guard found.missing.count < found.values.count else { return }
           var error = SQLError(
             .foreignKeyViolation,
             "removing partition \"\(partition.name)\" violates foreign key constraint \"\(key.name)\"",

@@ -113,7 +113,8 @@ package final class ForeignKeyChecks {
 
   func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws {
     for key in table.foreignKeys where isEnforced(key.oid, on: table) {
-      var values = try newReferences(in: changes, by: key, of: table)
+      if key.options.matchesFull { try notePartlyNull(in: changes, by: key, of: table) }
+      var values = newReferences(in: changes, by: key, of: table)
       guard !values.isEmpty else { continue }
       if changes.count > 1 { values.removeAll { !notedReferences[key.oid, default: []].insert($0).inserted } }
       try note(
@@ -125,6 +126,16 @@ package final class ForeignKeyChecks {
     }
     try noteRemovals(changes, in: table, from: table)
     if table.partitionOf != nil { try noteRemovalsFromAncestors(changes, of: table) }
+  }
+
+  /// As in PostgreSQL, such a row is checked even if its key has not changed.
+  private func notePartlyNull(in changes: [TableWriter.Change], by key: ForeignKeyDescriptor, of table: TableDescriptor)
+    throws
+  {
+    let values = changes.compactMap { $0.new.flatMap { key.partlyNullValues(in: $0, of: table) } }
+    try note(
+      Event(key: key.oid, child: table.oid, kind: .partlyNull, isImmediate: false, options: key.options, values: values)
+    )
   }
 
   private func noteRemovalsFromAncestors(_ original: [TableWriter.Change], of leaf: TableDescriptor) throws {
@@ -193,12 +204,12 @@ package final class ForeignKeyChecks {
 
   /// Returns the values with which changed rows have begun to refer to the other table.
   private func newReferences(in changes: [TableWriter.Change], by key: ForeignKeyDescriptor, of table: TableDescriptor)
-    throws -> [[Datum]]
+    -> [[Datum]]
   {
     session.charge(work: 8 * changes.count)
     var list: [[Datum]] = []
     for change in changes {
-      guard let new = change.new, let values = try key.values(in: new, of: table, session) else { continue }
+      guard let new = change.new, let values = key.values(in: new, of: table) else { continue }
       if let old = change.old?.values {
         func differs(_ column: UInt16) -> Bool {
           let position = table.position(ofColumn: column)
@@ -278,8 +289,8 @@ package final class ForeignKeyChecks {
     var prefetch = Prefetch()
     guard changes.count <= Self.prefetchedValuesMax else { return prefetch }
     for key in table.foreignKeys {
-      // `note` reports the error later.
-      guard var values = try? newReferences(in: changes, by: key, of: table), !values.isEmpty else { continue }
+      var values = newReferences(in: changes, by: key, of: table)
+      guard !values.isEmpty else { continue }
       if values.count > 1 {
         var seen: Set<[Datum]> = []
         values.removeAll { !seen.insert($0).inserted }
@@ -550,11 +561,16 @@ package final class ForeignKeyChecks {
 
 extension ForeignKeyDescriptor {
   /// Returns the values with which a row refers to the other table, or nil if it does not because of a null.
-  package func values(in row: [Datum], of table: TableDescriptor, _ session: SessionState) throws -> [Datum]? {
+  package func values(in row: [Datum], of table: TableDescriptor) -> [Datum]? {
     let values = columns.map { row[table.position(ofColumn: $0)] }
-    guard values.contains(where: \.isNull) else { return values }
-    guard options.matchesFull, !values.allSatisfy(\.isNull) else { return nil }
-    throw violation(in: table, "MATCH FULL does not allow mixing of null and nonnull key values.", session)
+    return values.contains(where: \.isNull) ? nil : values
+  }
+
+  /// Returns a row's values if they violate MATCH FULL.
+  package func partlyNullValues(in row: [Datum], of table: TableDescriptor) -> [Datum]? {
+    guard options.matchesFull else { return nil }
+    let values = columns.map { row[table.position(ofColumn: $0)] }
+    return values.contains(where: \.isNull) && !values.allSatisfy(\.isNull) ? values : nil
   }
 
   func violation(in table: TableDescriptor, _ detail: String?, message: String? = nil, _ session: SessionState)

@@ -8,6 +8,8 @@ struct ForeignKeyEvent {
   enum Kind: Hashable {
     /// Rows with these values were written to the referencing table.
     case referenced
+    /// Likewise, but some of the values are null, which MATCH FULL forbids.
+    case partlyNull
     /// Rows with these values were deleted from the referenced table, or given other values.
     case deleted, updated
     /// The values are the keys of rows that need a `ConflictCheck`.
@@ -34,7 +36,8 @@ struct ForeignKeyEvent {
   var writesChild: Bool { isImmediate && (kind == .deleted ? options.onDelete : options.onUpdate) != .restrict }
 
   /// A cascading update must see all of a statement's changes at once, because a new value may be another row's old one.
-  var canSpill: Bool { !values.isEmpty && replacements.isEmpty }
+  /// `SpilledValues` has no nulls.
+  var canSpill: Bool { !values.isEmpty && replacements.isEmpty && kind != .partlyNull }
 
   /// Joins the event with a recent one of the same kind and authority, or else appends it.
   func add(to events: inout [ForeignKeyEvent]) {

@@ -18,6 +18,8 @@ package final class Reference {
   /// What a statement does with the referencing rows that have some values.
   private enum Purpose: Hashable {
     case find, delete
+    /// Like `find`, for values that are null in the columns with true.
+    case findPartlyNull([Bool])
     case update(ForeignKeyAction, isForDeletion: Bool)
   }
 
@@ -143,8 +145,20 @@ package final class Reference {
   /// Runs the check or the action for some values of an event.
   func handle(_ kind: ForeignKeyEvent.Kind, _ list: [[Datum]], replacements: [[Datum]]) throws {
     guard kind != .referenced else { return try checkParents(of: list) }
+    guard kind != .partlyNull else { return try checkNoRowHas(partlyNull: list) }
     // The rows are locked FOR UPDATE already.
     try handleRemoval(of: list, isDeleted: kind == .deleted, replacements: replacements)
+  }
+
+  /// Throws 23503 if a row still has one of these values, which violate MATCH FULL.
+  private func checkNoRowHas(partlyNull list: [[Datum]]) throws {
+    var rest = list
+    while let nulls = rest.first?.map({ $0.isNull }) {
+      session.charge(work: 8 * rest.count)
+      let end = rest.partition { $0.map { $0.isNull } == nulls }
+      guard try run(.findPartlyNull(nulls), Array(rest[end...])) == nil else { throw partlyNull() }
+      rest.removeSubrange(end...)
+    }
   }
 
   /// Throws 23503 if a row has one of the values, and the referenced table does not. Otherwise the values cannot be removed from that
@@ -389,14 +403,17 @@ package final class Reference {
       source = "(SELECT \(arrays.map { "pg_catalog.unnest(\($0))" }.joined(separator: ", ")))"
     }
     source += " k(\(types.indices.map { "v\($0)" }.joined(separator: ", ")))"
-    let filter = "WHERE \(compared[0]) = ANY($1)"
-    let joined = "\(source) \(filter)" + compared.indices.map { " AND \(compared[$0]) = k.v\($0)" }.joined()
+    let nulls: [Bool] = if case .findPartlyNull(let nulls) = purpose { nulls } else { compared.map { _ in false } }
+    let first = nulls.firstIndex(of: false) ?? 0
+    let filter = "WHERE \(compared[first]) = ANY(\(arrays[first]))"
+    let conditions: [String] = compared.indices.map { " AND \(compared[$0]) " + (nulls[$0] ? "IS NULL" : "= k.v\($0)") }
+    let joined = "\(source) \(filter)" + conditions.joined()
     // A foreign key does not apply to the tables that inherit from its table.
     let table = (child.isPartitioned ? "" : "ONLY ") + session.cachedNames.displayName(.table(child), isQualified: true)
     // With one array, the filter alone finds the rows to change.
     let text: String =
       switch purpose {
-      case .find: "SELECT k.* FROM \(table) c, \(joined) LIMIT 1"
+      case .find, .findPartlyNull: "SELECT k.* FROM \(table) c, \(joined) LIMIT 1"
       case .delete: "DELETE FROM \(table) c " + (types.count == 1 ? filter : "USING \(joined)")
       case .update(let action, let isForDeletion):
         "UPDATE \(table) c SET \(assignments(of: action, isForDeletion: isForDeletion)) "
@@ -467,6 +484,10 @@ package final class Reference {
       in: child,
       "\(try child.describeKey(values, columns: key.columns, session.statement)) is not present in table \"\((namedParent ?? parent).name)\".",
       session)
+  }
+
+  package func partlyNull() -> SQLError {
+    key.violation(in: child, "MATCH FULL does not allow mixing of null and nonnull key values.", session)
   }
 
   private func stillReferenced(_ values: [Datum]) throws -> SQLError {
