@@ -37,7 +37,10 @@ struct SchemaEpochRaiser {
     client.send(request, until: min(deadline, limits.statement)) { result in
       switch result {
       case .success(.schemaEpochRaised(let end)):
-        if SchemaEpoch.isSchemaKey(key) { transaction.buffer.noteVersion(epoch, of: key) }
+        if SchemaEpoch.isSchemaKey(key), let entry = transaction.buffer[key] {
+          transaction.reads.noteEpoch(of: key, raisedFrom: entry.version, to: epoch)
+          transaction.buffer.noteVersion(epoch, of: key)
+        }
         proceed(from: end)
       // Dropping or truncating the table is the remedy for a lost shard.
       case .success(.shardLost): proceed(from: lane.catalog.shard(client.shard(of: key))?.span.end ?? [])

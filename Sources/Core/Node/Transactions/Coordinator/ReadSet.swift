@@ -32,6 +32,13 @@ struct ReadSet {
     condense(ifOver: countMax)
   }
 
+  /// Notes that the transaction itself has raised the epoch of a schema key. That outlasts a rollback to a savepoint, but it must
+  /// not invalidate a read which was current until then.
+  mutating func noteEpoch(of key: [UInt8], raisedFrom old: Timestamp?, to new: Timestamp) {
+    guard let row = rows[key], row.version == old else { return }
+    rows[key] = Row(version: new, storedBytes: row.storedBytes)
+  }
+
   mutating func add(_ range: KeyRange, countMax: Int) {
     #if PLANTED_BUGS
       if PlantedBug.rangesNotValidated.isPlanted { return }
