@@ -204,7 +204,12 @@ package final class SessionState: CatalogContext {
   }
 
   /// Returns whether the planning scope has changed, as it does when the role loses a schema of its search path.
-  func renewScope() -> Bool { settings.planningScope.take().map { !$0.key.matches(planningScope().key) } ?? false }
+  ///
+  /// The caller compares the catalogs. The last scope may be that of an earlier statement, and a transaction with changes gets
+  /// a new catalog from each reload, so planning again would never make those equal.
+  func renewScope() -> Bool {
+    settings.planningScope.take().map { !$0.key.bytes.hasSameBytes(as: planningScope().key.bytes) } ?? false
+  }
 
   /// Resolves names with the cached catalog, which may be out of date. The catalog belongs to a transaction, so this opens one.
   package var cachedNames: NameResolver {
