@@ -17,7 +17,10 @@ struct ConstraintEditor {
     var table = try editor.lockTable(oid)
     if isEmpty, try repeatsInheritedCheck(constraint, of: table) { return }
     if try mergesWithInheritedCheck(constraint, of: &table) { return try editor.save(.table(table)) }
-    if let name = constraint.name, (table.checks.map(\.name) + table.foreignKeys.map(\.name)).contains(name) {
+    // The name of a key is also that of a relation, for which there is another error.
+    if let name = constraint.name, table.constraintNames.contains(name),
+      !table.allIndexes.contains(where: { $0.name == name && $0.constraint != nil })
+    {
       throw Self.exists(name, in: table)
     }
     let isValidated = isEmpty || constraint.checksExistingRows

@@ -209,6 +209,9 @@ struct ObjectEditor {
       try editor.save(.sequence(it))
     case (.index(let index, var table), .whole):
       let (name, _, _, comment) = try changed(index.name, table.schema, "", index.comment, .index)
+      if index.constraint != nil, name != index.name, table.constraintNames.contains(name) {
+        throw ConstraintEditor.exists(name, in: table)
+      }
       table.updateIndex(index.oid) { ($0.name, $0.comment) = (name, comment) }
       try editor.save(.table(table))
     case (.table(var table), .column(let name)):
