@@ -180,6 +180,9 @@ package final class StoredCatalog: Sendable {
 
   package func hasObject(_ oid: OID) -> Bool { index[oid] != nil }
 
+  /// Whether any object depends on this one, which can also be an index or a constraint.
+  package func hasDependents(_ oid: OID) -> Bool { index.hasMembers(.dependents(of: oid)) }
+
   /// What an object or the statistics of a table contribute to `size`. It is zero without a stored row.
   package func byteCount(of key: CatalogKey) -> Int {
     switch key {

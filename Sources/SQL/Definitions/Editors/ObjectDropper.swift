@@ -71,7 +71,7 @@ struct ObjectDropper {
       ?? "type \(catalog.type(oid)?.displayName ?? "")"
   }
 
-  /// Removes tables, views, sequences and types. For a schema, it removes only the definitions that name it in a constant.
+  /// Removes tables, views, sequences and types. For a schema or an index, it removes only the definitions that name it in a constant.
   func remove(_ roots: [OID]) throws {
     var oids = roots
     var dropped = Set(roots)
@@ -88,6 +88,8 @@ struct ObjectDropper {
         continue
       }
       oids += catalog.sequences(ownedBy: oid).map(\.oid).filter { dropped.insert($0).inserted }
+      let indexes: [OID] = catalog.stored.table(oid)?.allIndexes.map { $0.oid } ?? []
+      oids += indexes.filter { catalog.stored.hasDependents($0) && dropped.insert($0).inserted }
       oids += catalog.stored.partitions(of: oid).map { $0.oid }.filter { dropped.insert($0).inserted }
       for table in catalog.tables(using: oid)
       where table.isPartitioned(using: oid) && dropped.insert(table.oid).inserted {
@@ -137,6 +139,7 @@ struct ObjectDropper {
     }
     for oid in oids { try removeFromParent(oid, outside: dropped) }
     for oid in oids { try removeUses(of: oid, outside: dropped) }
+    oids.removeAll { catalog.relation($0)?.kind == .index }
     for oid in oids {
       try catalog.relation(oid).map { try editor.objectAccess.dropped(editor.access.securable($0)) }
       try catalog.routine(oid).map { try editor.objectAccess.dropped(RoutineEditor(editor).securable($0)) }
@@ -225,10 +228,13 @@ struct ObjectDropper {
         }
         try dropColumn(column.name, of: table.oid, ifExists: true)
       }
-      guard let current = catalog.table(table.oid),
-        current.storedExpressions.contains(where: { $0.objects.contains(oid) })
-          || current.indexes.contains(where: { $0.extensionOIDs.contains(oid) })
-      else { continue }
+      for index in catalog.table(table.oid)?.indexes ?? [] where index.usedObjects.contains(oid) {
+        try cascade(to: "index \(index.name)", from: object)
+        try removeIndex(index, of: table.oid, as: object)
+      }
+      guard catalog.table(table.oid)?.storedExpressions.contains(where: { $0.objects.contains(oid) }) == true else {
+        continue
+      }
       try editor.updateTable(table.oid) { try removeExpressions(using: oid, object, from: &$0) }
       try editor.refresh()
     }
@@ -247,11 +253,6 @@ struct ObjectDropper {
     for check in table.checks where check.expression.objects.contains(oid) {
       try cascade(to: "constraint \(check.name) on table \(table.name)", from: object)
       table.checks.removeAll { $0.oid == check.oid }
-    }
-    for index in table.indexes where index.usedObjects.contains(oid) {
-      try cascade(to: "index \(index.name)", from: object)
-      try editor.releaseStorage(index.storage)
-      table.indexes.removeAll { $0.oid == index.oid }
     }
   }
 
@@ -376,6 +377,9 @@ struct ObjectDropper {
 
   /// The rows are stored by their primary key, so removing it rewrites the table.
   private func removeIndex(_ index: IndexDescriptor, of oid: OID, as object: String) throws {
+    // A cascade may have reached the index on another path.
+    guard try editor.lockTable(oid).allIndexes.contains(where: { $0.oid == index.oid }) else { return }
+    if catalog.stored.hasDependents(index.oid) { try remove([index.oid]) }
     for (child, key) in catalog.references(to: try editor.lockTable(oid)) where key.parentIndex == index.oid {
       try cascade(to: "constraint \(key.name) on table \(child.name)", from: object)
       try dropForeignKey(key.oid, of: child.oid)
