@@ -51,6 +51,7 @@ struct TableEditor {
       try inherits.addDefaults(to: &table, besides: columns)
       for clause in clauses { try clause.addDefaults(to: &table) }
       try columnEditor.addDefaults(of: columns, to: &table)
+      try table.checkInputsOfGeneratedColumns()
     }
     try PartitionEditor(editor).define(partitioning, for: oid, parent: parent)
     try inherits.link(oid)

@@ -58,6 +58,7 @@ struct InheritedParts {
       for (position, column) in zip(old.columns.count..., added) {
         child.columns[position].generation = try column.generation.map { try copier.copy($0) }
       }
+      try child.checkInputsOfGeneratedColumns(from: old.columns.count)
       try ColumnEditor(editor).fillAndSave(&child, from: old)
       return added.map { $0.name }
     }
@@ -132,5 +133,16 @@ struct InheritedParts {
     table.checks[position].comment = declared.comment ?? table.checks[position].comment
     editor.notices.add("merging constraint \"\(declared.name)\" with inherited definition")
     return true
+  }
+}
+
+extension TableDescriptor {
+  /// Throws 42P17 if a generated column, from this position on, uses another one. A child can generate a column that its parent does not.
+  func checkInputsOfGeneratedColumns(from position: Int = 0) throws {
+    for input in columns[position...].flatMap({ $0.generation?.columns ?? [] }).map(column)
+    where input.generation != nil {
+      throw SQLError(
+        .invalidObjectDefinition, "cannot use generated column \"\(input.name)\" in column generation expression")
+    }
   }
 }

@@ -23,3 +23,12 @@ alter table deviating alter b set expression as (doubled(a))
 > ALTER TABLE
 drop function doubled cascade
 > ERROR 0A000
+-- A child's generated column cannot be the input of an inherited one.
+create table gen_base (a int, z int, g int generated always as (a) stored)
+> CREATE TABLE
+create table gen_bad (a int generated always as (1) stored) inherits (gen_base)
+> ERROR 42P17
+create table gen_heir (z int generated always as (1) stored) inherits (gen_base)
+> CREATE TABLE
+alter table gen_base add h int generated always as (z) stored
+> ERROR 42P17
