@@ -133,6 +133,7 @@ struct PartitionInheritance {
       table.foreignKeys[position].inheritedFrom = key.oid
       table.foreignKeys[position].parentIndex = key.parentIndex
       try editor.save(.table(table))
+      try updateCopies(ofKey: table.foreignKeys[position].oid, below: oid) { $0?.parentIndex = key.parentIndex }
       return try ConstraintEditor(editor).updateReferences(from: oid, to: key.parent)
     }
     copy.oid = try editor.allocateOID(in: oid)
