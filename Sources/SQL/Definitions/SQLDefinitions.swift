@@ -31,6 +31,7 @@
 // - Expiry/: the storage parameter that makes rows expire, and the indexes that it needs.
 // - Templates/: copies a database for CREATE DATABASE … TEMPLATE.
 // - Restore/: creates objects and roles from the catalog in a backup. `RestoreService` serves the calls of `fscluster restore`.
+// - Integrity/: compares rows with their indexes and constraints. `IntegrityService` serves the calls of `fscluster check`.
 // - Maintenance/: removes unused storage, and refreshes statistics.
 //
 // # Invariants

@@ -73,6 +73,11 @@ final class ClientHandlers: SQLHandlers {
     _ session: ServerSession
   ) { accessCalls.serve(call, head, view, handle, connection, session) }
 
+  func serve(
+    _ call: CheckCall, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession
+  ) { accessCalls.serve(call, head, view, handle, connection, session) }
+
   func serveLeaderProbe(database: String?, _ handle: StreamHandle, _ connection: Connection) {
     leaderProbes.serve(database: database, handle, connection)
   }

@@ -68,6 +68,9 @@ struct ObjectRestore {
     }
   }
 
+  /// Returns the token in the names of the stored tables that a restore creates. Throws XX001.
+  static func token(inRecord json: [UInt8]) throws -> String { try Record(json: json).token }
+
   /// Returns the record of a restore that is abandoned as soon as nobody has locked it. The sweeper then removes the storage of
   /// this database, which must not be listed.
   static func abandonedRecord(of database: DatabaseDescriptor) -> [UInt8] {

@@ -6,7 +6,7 @@ import FSSQLCatalog
 /// |----------------|------------------------------------------------------|-----------------------------------------------------|
 /// | `client`       | A statement or a call that a role has sent           | Runs as in PostgreSQL                               |
 /// | `subscription` | The changes that a subscription applies              | Runs as in PostgreSQL 15                            |
-/// | `owner`        | Index entries and refreshes on behalf of an owner    | Its author is trusted, or can become the role       |
+/// | `owner`        | Index entries, refreshes and checks for an owner     | Its author is trusted, or can become the role       |
 /// | `borrowed`     | Expiry and the end of a lease, for an absent role    | It is SECURITY DEFINER, or its author can become it |
 /// | `system`       | The server's own work, and the queries of its tools  | Never runs                                          |
 ///

@@ -180,6 +180,21 @@ package final class AuthoritySwitch {
     return try access.allows { $0.owns(object) }
   }
 
+  /// Evaluates the indexes, constraints and generated columns of a table as its owner, for `fscluster check`. Nobody has asked to
+  /// write the table, so an owner that is a superuser trusts no other role's code here.
+  package func checking<Result>(_ table: TableDescriptor, _ body: () throws -> Result) throws -> Result {
+    precondition(identity.authority.kind == .borrowed, "a check has no client, and takes no setting from one")
+    let catalog = session.transaction.catalog
+    var expressions: [StoredExpression] = table.indexes.flatMap { $0.expressions } + table.checks.map { $0.expression }
+    expressions += table.columns.compactMap { $0.generation }
+    expressions += catalog.stored.ancestors(of: table).flatMap { $0.partitionKey?.expressions ?? [] }
+    let named = NamedCode(expressions.flatMap { $0.objects }, of: table, in: catalog)
+    let isPrivileged = Principal(table.owner, in: try access.policy()).canSetRole(Role.administratorName)
+    return try asOwner(
+      table.owner, trusting: isPrivileged ? [] : named.authors, with: settings(of: table.owner, adding: named.schemas),
+      allowing: .nothing, body)
+  }
+
   /// A client that has the owner's rights anyway gets the rules of PostgreSQL 15, and keeps its settings.
   private func rebuilding<Result>(
     _ table: TableDescriptor, naming objects: [OID], allowing routineAccess: RoutineAccess, _ body: () throws -> Result

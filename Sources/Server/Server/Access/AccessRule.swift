@@ -45,9 +45,9 @@ extension Route {
     case .certificates, .encryption: isRead ? .monitoring : .administration
     case .diagnostics(let query):
       query.includesKeys ? .superuser : query.includesDetails ? .administration : .monitoring
-    case .linkIdentity, .warnings: .monitoring
+    case .linkIdentity, .warnings, .check(.lastResult): .monitoring
     case .faults, .profile: .administration
-    case .restore, .restoreStorage: .superuser
+    case .restore, .restoreStorage, .check: .superuser
     }
   }
 }

@@ -273,7 +273,7 @@ extension Route {
     case .restoreStorage(let operation, _): operation
     case .watchShards, .access, .sql, .probe, .openAPI, .rejected, .certificates, .encryption, .diagnostics,
       .linkIdentity,
-      .warnings, .faults, .profile, .restore:
+      .warnings, .faults, .profile, .restore, .check:
       nil
     }
   }
@@ -286,6 +286,7 @@ extension Route {
     case .operation(let operation): operation.isWrite && ![.tables, .login].contains(operation.rule(in: nil))
     case .certificates, .encryption, .faults: !isRead
     case .restore(let call): call.step == .begin
+    case .check(.start), .check(.dropStorage): true
     default: false
     }
   }

@@ -68,9 +68,11 @@ package struct ConnectionReserve {
     if CallFraming.hasCallType(view) { return view.path.starts(with: "/filestore.v1.Cluster/") }
     switch Router.route(RequestHead(view)) {
     case .operation(let operation): return serves(operation)
-    case .probe, .certificates, .encryption, .linkIdentity, .faults, .diagnostics, .warnings: return true
+    case .probe, .certificates, .encryption, .linkIdentity, .faults, .diagnostics, .warnings, .check(.lastResult):
+      return true
     case .sql, .access: return isSuperuser
-    case .stream, .watchShards, .feed, .watch, .openAPI, .profile, .restore, .restoreStorage, .rejected: return false
+    case .stream, .watchShards, .feed, .watch, .openAPI, .profile, .restore, .restoreStorage, .check, .rejected:
+      return false
     }
   }
 

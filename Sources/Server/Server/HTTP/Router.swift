@@ -20,6 +20,7 @@ package enum Route: Equatable {
   indirect case sql(SQLRequest)
   indirect case access(AccessCall)
   indirect case restore(RestoreCall)
+  indirect case check(CheckCall)
   /// Creates, fills or drops a table for a restore. Unlike `operation`, it may name SQL's stored tables.
   indirect case restoreStorage(Operation, key: IdempotencyKey?)
   case probe(Probe)
@@ -92,6 +93,7 @@ package enum Router {
     if collection.equals("upgrade") { return UpgradeRoutes.route(head, target) }
     if collection.equals("settings") { return SettingsRoutes.route(head, target) ?? unknownPath(head) }
     if collection.equals("restore") { return RestoreRoutes.route(head, target) ?? unknownPath(head) }
+    if collection.equals("check") { return CheckCall.route(head, target) ?? unknownPath(head) }
     if collection.equals("join") {
       return .rejected(Problem(.forbidden, "This path requires a token from `fscluster token --join`."))
     }

@@ -218,6 +218,7 @@ final class RouteDispatcher {
     case .sql(let request): sql.serve(request, head, view, handle, connection, session)
     case .access(let call): sql.serve(call, head, view, handle, connection, session)
     case .restore(let call): sql.serve(call, head, view, handle, connection, session)
+    case .check(let call): sql.serve(call, head, view, handle, connection, session)
     case .restoreStorage(let operation, var key):
       key?.user = identities.user(view, connection)
       let write: Operation = key.map { .idempotent($0, operation) } ?? operation

@@ -33,6 +33,9 @@ package protocol SQLHandlers: AnyObject {
   func serve(
     _ call: RestoreCall, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession)
+  func serve(
+    _ call: CheckCall, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession)
   /// `database` is nil for the default database. The node must be ready.
   func serveLeaderProbe(database: String?, _ handle: StreamHandle, _ connection: Connection)
   func serveWarnings(snapshotAgeSeconds: UInt64, _ handle: StreamHandle, _ connection: Connection)

@@ -7,7 +7,7 @@ import FSSQLSession
 import FSServer
 import FSTransport
 
-/// Serves the requests about the caller, tokens, the audit log and restores. Each runs in an SQL session of its own.
+/// Serves the requests about the caller, tokens, the audit log, restores and checks. Each runs in an SQL session of its own.
 final class AccessCallHandler {
   private let lanes: Lanes
   private let availability: Availability
@@ -47,6 +47,21 @@ final class AccessCallHandler {
   ) {
     start(head, view, handle, connection, session) { engine, fiber, user, timeout in
       RestoreService(engine: engine, host: fiber, user: user, timeout: timeout).serve(call)
+    }
+  }
+
+  @inline(never) func serve(
+    _ call: CheckCall, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession
+  ) {
+    start(head, view, handle, connection, session) { engine, fiber, user, timeout in
+      let service = IntegrityService(engine: engine, host: fiber, user: user, timeout: timeout)
+      return switch call {
+      case .start(let body): service.start(body)
+      case .step(let body): service.step(body)
+      case .lastResult: service.lastResult()
+      case .dropStorage(let name): service.dropStorage(named: name)
+      }
     }
   }
 

@@ -90,6 +90,17 @@ package struct ConflictFinder {
     }
   }
 
+  /// Returns those of some stored rows that conflict with another one at the snapshot, each with that row's key. It takes no lock.
+  package func conflicts(of rows: [KeyedRow]) throws -> [(row: KeyedRow, otherKey: [UInt8])] {
+    let reader = LargeValueReader()
+    defer { reader.release() }
+    let subjects = try rows.map { try subject($0.key, $0.row, from: .snapshot, reader) }
+    guard try search(subjects.compactMap { $0 }) != nil else { return [] }
+    return try zip(rows, subjects).compactMap { row, subject in
+      try subject.flatMap { try search([$0]) }.map { (row, $0.rowKey) }
+    }
+  }
+
   /// For ON CONFLICT: returns whether a new row would conflict with a stored one, or with one of `unflushed`. If it would not,
   /// that stays so. Throws 40001 if the transaction's snapshot lacks the stored row.
   func rejects(_ row: [Datum], unflushed: UnflushedRows) throws -> Bool {

@@ -1,0 +1,72 @@
+import FSEncoding
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLSession
+import FSSQLStorage
+import FSSQLTypes
+import FSTables
+
+/// Names a table, its indexes and its rows for an operator. It ignores privileges, because only a superuser gets the result.
+struct TableNames {
+  private let descriptor: TableDescriptor
+  private let session: SessionState
+
+  init(_ table: TableDescriptor, _ session: SessionState) {
+    descriptor = table
+    self.session = session
+  }
+
+  /// The qualified name, as SQL writes it.
+  var table: String { qualified(descriptor.name, in: descriptor.schema) }
+
+  /// The table through which columns and rows are added: the top of the partition tree, or else the table itself.
+  var root: String {
+    let top = session.transaction.stored.ancestors(of: descriptor).last ?? descriptor
+    return qualified(top.name, in: top.schema)
+  }
+
+  func qualified(_ name: String, in schema: OID) -> String {
+    Quoting.identifier(session.transaction.stored.schemaName(schema) ?? "") + "." + Quoting.identifier(name)
+  }
+
+  // MARK: - Remedies
+
+  func reindex(_ index: IndexDescriptor) -> String {
+    // A concurrent build cannot enforce an exclusion constraint or a deferrable key.
+    "REINDEX INDEX \(index.conflicts == nil ? "CONCURRENTLY " : "")\(qualified(index.name, in: descriptor.schema));"
+  }
+
+  /// Statements that copy the rows to new storage, as adding a column with a volatile default does.
+  var rewrite: String {
+    guard descriptor.materialized == nil else { return "REFRESH MATERIALIZED VIEW \(table);" }
+    return "BEGIN; ALTER TABLE \(root) ADD COLUMN fs_rewrite float8 DEFAULT random(); "
+      + "ALTER TABLE \(root) DROP COLUMN fs_rewrite; COMMIT;"
+  }
+
+  // MARK: - Rows
+
+  /// The columns that identify a row: those of the primary key, or else all.
+  private var identifyingIDs: [UInt16] {
+    descriptor.declaredPrimaryKey?.columns.map { $0.id } ?? descriptor.columns.map { $0.id }
+  }
+
+  /// Returns `(a, b)=(1, 2)`. `values` has one element for each id.
+  func describe(_ values: [Datum], of ids: [UInt16]) -> String? {
+    (try? descriptor.describeKey(values, columns: ids, session.statement)).map { String($0.dropFirst("Key ".count)) }
+  }
+
+  /// Describes a row of the table, or the row to which an entry of an ordered index points. It never fails, because the bytes may
+  /// be damaged, and it reads no large value.
+  func describe(_ stored: KeyedRow, in layout: TableLayout) -> String {
+    let positions = identifyingIDs.map(descriptor.position(ofColumn:))
+    let decoder = TupleDecoder(descriptor, positions: positions.sorted())
+    guard !positions.isEmpty, positions.allSatisfy(layout.decoder.positions.contains),
+      let decoded = try? layout.decodeInline(key: stored.key, row: stored.row, with: decoder),
+      let text = describe(
+        positions.compactMap { decoder.positions.firstIndex(of: $0) }.map { decoded[$0] }, of: identifyingIDs)
+    else { return Self.describe(key: stored.key) }
+    return text
+  }
+
+  static func describe(key: [UInt8]) -> String { "stored key \(Hex.encode(key.dropFirst(StateKey.rowPrefixBytes)))" }
+}
