@@ -17,6 +17,7 @@ import FSPrimitives
 /// - Access/, Audit/, Certificates/, Compliance/ and Keys/: the parts of the security commands.
 /// - Rows/, Export/, Shards/ and Transactions/: the parts of the commands that work on data.
 /// - Status/ and Diagnostics/: the status report, and the commands `doctor`, `top`, `profile` and `debug-bundle`.
+/// - Check/: the command `check`, and its stored result.
 /// - Locks/: the command `lock`.
 /// - Settings/: the commands for the cluster settings.
 /// - Datacenters/ and Upgrades/: the commands for a standby, a witness and a rolling upgrade.
@@ -50,7 +51,7 @@ struct Fscluster: ParsableCommand {
       Shards.self, Replicas.self, Split.self, Detach.self,
       Merge.self,
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
-      DoctorCommand.self, TopCommand.self, ProfileCommand.self, DebugBundleCommand.self,
+      CheckCommand.self, DoctorCommand.self, TopCommand.self, ProfileCommand.self, DebugBundleCommand.self,
       SettingsCommand.self, Upgrade.self,
       FormatCommand.self, Inspect.self, Verify.self, Dump.self, Keys.self, Kubernetes.self, CompletionCommand.self,
       DevelopmentCommand.self,

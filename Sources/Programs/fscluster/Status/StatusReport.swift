@@ -17,6 +17,8 @@ struct StatusReport {
   /// The diagnosis of each node that is down, by node name.
   var liveness: [String: Liveness] = [:]
   var warnings = WarningList()
+  /// Nil if it could not be read.
+  var check: StoredCheck?
 
   /// Returns the summary or, if `verbose` is set, all problems, nodes and replicas.
   func lines(verbose: Bool = false) -> [String] {
@@ -52,6 +54,7 @@ struct StatusReport {
     result.append(contentsOf: reported)
     // Health and nodes come from separate requests, so the cause may have disappeared in between.
     if result.isEmpty, cluster.health != "ok" { result = ["the cluster reported its health as \(cluster.health)"] }
+    if let problem = check?.problem { result.append(problem) }
     return result + warnings.warnings.map { Phrase.printable("\($0.cause) \($0.remedy)") }
   }
 
@@ -106,6 +109,7 @@ struct StatusReport {
       rewritten += scrub.damageRewritten
     }
     if found > 0 { result.append("Scrub: damage found \(found), rewritten \(rewritten).") }
+    if let line = check?.summary(at: .now) { result.append(line) }
     return result
   }
 

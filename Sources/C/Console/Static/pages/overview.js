@@ -11,11 +11,29 @@ import { latencyChart, throughputChart } from "./metrics.js";
 import { nodeTable } from "./nodes.js";
 
 /** The same list as `fscluster status` shows. */
-function listProblems(cluster, warnings) {
-  return [...cluster.limits, ...(warnings ?? []).map(({ cause, remedy }) => `${cause} ${remedy}`)];
+function listProblems(cluster, warnings, check) {
+  const advice = (warnings ?? []).map(({ cause, remedy }) => `${cause} ${remedy}`);
+  return [...cluster.limits, ...damageFound(check?.damaged ?? []), ...advice];
 }
 
-function healthBanner({ health, cluster: { value: cluster, error } }, knownProblems) {
+function damageFound(damaged) {
+  if (!damaged.length) return [];
+  const { database, table } = damaged[0];
+  const place = database ? `${table ? `table ${table} of ` : ""}database ${database}` : "the cluster";
+  const count = format.plural(sum(damaged.map(({ problems }) => Number(problems))), "problem");
+  return [
+    `A check has found ${count} in ${place}${damaged.length > 1 ? " and elsewhere" : ""}. ` +
+      "Run `fscluster check` for the rows and the remedies, and again after the repair.",
+  ];
+}
+
+function describeCheck({ scope, finished, totals }) {
+  const found = Number(totals.problems) ? format.plural(totals.problems, "problem") : "no problems";
+  const unchecked = Number(totals.unchecked) ? `, ${format.plural(totals.unchecked, "object")} not checked` : "";
+  return `Last check: ${scope}, ${format.dateTime(Number(finished) * 1000)} UTC, ${found}${unchecked}.`;
+}
+
+function healthBanner({ health, cluster: { value: cluster, error } }, knownProblems, lastCheck) {
   const tolerated = cluster.failures_tolerated;
   const tolerance = tolerated
     ? `The cluster tolerates ${format.plural(tolerated, "node failure")}.`
@@ -30,6 +48,7 @@ function healthBanner({ health, cluster: { value: cluster, error } }, knownProbl
   const summary = [
     tone === "good" && "No problems detected.",
     cluster.health === "down" ? outage : tolerance,
+    lastCheck && describeCheck(lastCheck),
   ];
   return h(
     `section.banner.${tone}`,
@@ -94,11 +113,12 @@ function keyFigures(nodes, now) {
 export function overviewPage({ monitor, load }) {
   const workload = load(() => get("/v1/warnings"), 5000);
   const warnings = () => (workload.error ? null : workload.value?.warnings);
+  const check = load(() => get("/v1/check"), 30000);
   const charts = [new Chart(throughputChart), new Chart(latencyChart)];
   const table = nodeTable(monitor);
   const view = () =>
     loaded([monitor.cluster, monitor.nodes], (cluster, nodes) => [
-      healthBanner(monitor, listProblems(cluster, warnings())),
+      healthBanner(monitor, listProblems(cluster, warnings(), check.value), check.value?.last),
       keyFigures(nodes, monitor.history.latest()),
       monitor.history.samples.length > 0 &&
         h(

@@ -55,13 +55,16 @@ struct Status: ParsableCommand {
     let running = info.leader == nil ? nil : runningJobs(source.cluster)
     let warnings = WarningList.fetch(from: source.cluster, snapshotAgeSeconds: snapshotAgeSeconds)
     let liveness = Liveness.diagnose(list.nodes, responders: source.responders, directory: directory)
+    let check = info.leader == nil ? nil : StoredCheck.fetch(from: source.cluster)
     let report = StatusReport(
-      cluster: info, nodes: list.nodes, change: list.change, running: running, liveness: liveness, warnings: warnings)
+      cluster: info, nodes: list.nodes, change: list.change, running: running, liveness: liveness, warnings: warnings,
+      check: check)
     guard json else { return (report, report.lines(verbose: verbose).joined(separator: "\n")) }
     let parts = [
       "\"cluster\":\(String(decoding: about, as: UTF8.self))", "\"nodes\":\(Status.value("nodes", nodes) ?? "[]")",
       "\"change\":\(Status.value("change", nodes) ?? "null")", "\"placement\":\(running.map(Console.json) ?? "null")",
       "\"liveness\":\(Console.json(liveness))", "\"workload\":\(Console.json(warnings))",
+      "\"check\":\(check.map(Console.json) ?? "null")",
     ]
     return (report, "{\(parts.joined(separator: ","))}")
   }
