@@ -21,6 +21,8 @@ package enum LargeOperation: String, CaseIterable, Sendable {
   case split
   /// The scan of all stored tables at a pinned snapshot.
   case backup
+  /// The steps of `fscluster check`.
+  case check
   /// A follower restarts, and receives the entries that it has missed.
   case catchUp = "catch-up"
   /// A follower restarts after its leader has discarded those entries.

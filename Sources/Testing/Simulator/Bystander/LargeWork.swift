@@ -3,6 +3,8 @@ import FSEncoding
 import FSNode
 import FSPrimitives
 import FSSQL
+import FSSQLCatalog
+import FSSQLDefinitions
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -124,6 +126,7 @@ final class LargeWork {
     case .detach: try detach()
     case .split: try split()
     case .backup: try scanForBackup()
+    case .check: try checkIntegrity()
     case .catchUp, .snapshotCatchUp: try run.catchUp(spare, connection)
     }
   }
@@ -186,8 +189,7 @@ final class LargeWork {
 
   /// Makes the requests of `fscluster backup`, but with the largest pages that a client may ask for.
   private func scanForBackup() throws(SQLError) {
-    guard case .snapshot(let snapshot)? = try call(.pinSnapshot(owner: "backup", milliseconds: 3_600_000)).resource
-    else { throw SQLError(.internalError, "no snapshot was pinned") }
+    let snapshot = try pinSnapshot()
     for table in try locateOrders().catalog.userTables where !table.description.isParent {
       var query = ScanQuery(table: table.name)
       query.limit = Array("10000".utf8)
@@ -199,6 +201,36 @@ final class LargeWork {
       } while query.cursor != nil
     }
     _ = try call(.releaseSnapshot(snapshot))
+  }
+
+  /// Makes the requests of `fscluster check`.
+  private func checkIntegrity() throws(SQLError) {
+    let snapshot = try pinSnapshot()
+    var step = try serve { $0.start(IntegrityService.Start(snapshot: snapshot).json) }
+    while step.cursor != nil {
+      let request = IntegrityService.Step(cursor: step.cursor).json
+      step = try serve { $0.step(request) }
+      let messages = (step.problems ?? []).map { $0.message } + (step.notes ?? []).map { $0.message }
+      expect(messages.isEmpty, "the check reports nothing, but it says \(messages)")
+    }
+    scannedRows = step.totals.map { $0.rows + $0.entries } ?? 0
+    _ = try call(.releaseSnapshot(snapshot))
+  }
+
+  private func serve(_ call: (IntegrityService) -> NodeReply) throws(SQLError) -> IntegrityService.Step {
+    let reply = call(
+      IntegrityService(
+        engine: connection.engine, host: connection, user: Role.administratorName, timeout: Self.requestTimeout))
+    guard reply.problem == nil, let step = try? IntegrityService.Step(json: reply.body) else {
+      throw SQLError(.internalError, reply.problem?.detail ?? "a step of the check has an invalid response")
+    }
+    return step
+  }
+
+  private func pinSnapshot() throws(SQLError) -> Timestamp {
+    guard case .snapshot(let snapshot)? = try call(.pinSnapshot(owner: "backup", milliseconds: 3_600_000)).resource
+    else { throw SQLError(.internalError, "no snapshot was pinned") }
+    return snapshot
   }
 
   private static func countLines(_ text: [UInt8]) -> Int {
@@ -255,7 +287,7 @@ final class LargeWork {
     case .split:
       let (table, _, catalog) = try locateOrders()
       expect(catalog.shards(of: table.id).count >= 2, "the table has several shards")
-    case .backup: expect(scannedRows >= 3 * rowCount, "all rows and index entries are read, not \(scannedRows)")
+    case .backup, .check: expect(scannedRows >= 3 * rowCount, "all rows and index entries are read, not \(scannedRows)")
     case .catchUp, .snapshotCatchUp:
       let hasSnapshot = spare.node?.statistics.snapshotsInstalled ?? 0 > 0
       expect(
