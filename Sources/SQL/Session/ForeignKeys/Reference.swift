@@ -155,9 +155,9 @@ package final class Reference {
     var rest = list
     while let nulls = rest.first?.map({ $0.isNull }) {
       session.charge(work: 8 * rest.count)
-      let end = rest.partition { $0.map { $0.isNull } == nulls }
-      guard try run(.findPartlyNull(nulls), Array(rest[end...])) == nil else { throw partlyNull() }
-      rest.removeSubrange(end...)
+      func hasTheseNulls(_ values: [Datum]) -> Bool { values.elementsEqual(nulls) { $0.isNull == $1 } }
+      guard try run(.findPartlyNull(nulls), rest.filter(hasTheseNulls)) == nil else { throw partlyNull() }
+      rest.removeAll(where: hasTheseNulls)
     }
   }
 
