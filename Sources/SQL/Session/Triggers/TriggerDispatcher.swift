@@ -178,7 +178,20 @@ package final class TriggerDispatcher {
       let (site, pending) = state.deferred[event.trigger]
       guard pending.contains(number), isCommitting || !isDeferred(site) else { continue }
       state.deferred[event.trigger].pending = (number + 1)..<pending.upperBound
-      if let current = renewed(site) { _ = try fire(TriggerCall(current, old: event.old, new: event.new), for: nil) }
+      guard let current = renewed(site) else { continue }
+      _ = try fire(
+        TriggerCall(current, old: fitted(event.old, to: current), new: fitted(event.new, to: current)), for: nil)
     }
+  }
+
+  /// Gives the composite values of a deferred row the attributes that their types have now, as storing and reading them does.
+  private func fitted(_ original: [Datum]?, to site: TriggerCall.Site) throws -> [Datum]? {
+    guard var row = original, mayHaveChanged(site) else { return original }
+    for (position, column) in site.columns.enumerated() where column.type.definition != nil && !row[position].isNull {
+      var bytes: [UInt8] = []
+      try StoredFormat.append(row[position], as: column.type, to: &bytes)
+      row[position] = try StoredFormat.parse(bytes, as: column.type)
+    }
+    return row
   }
 }
