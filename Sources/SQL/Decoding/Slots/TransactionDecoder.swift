@@ -242,8 +242,9 @@ final class TransactionDecoder {
     if contested?.table != change.table { contested = (change.table, contestedColumns(of: layout.table)) }
     guard let positions = contested?.positions, !positions.isEmpty else { return false }
     node.noteValue(bytes: before.count + after.count)
-    let old = try layout.decodeInline(key: change.key, row: before)
-    let new = try layout.decodeInline(key: change.key, row: after)
+    let key = StateKey.rowPrefix(change.table) + change.key
+    let old = try layout.decodeInline(key: key, row: before)
+    let new = try layout.decodeInline(key: key, row: after)
     func pointers(in row: [UInt8]) throws -> [ValuePointer] {
       try layout.pointers(in: row).filter { layout.decoder.index(ofColumn: $0.column).map(positions.contains) == true }
     }
