@@ -330,6 +330,9 @@ extension Binder {
     let unique = scan.indexes.map(\.index).filter { $0.isUnique || $0.conflicts != nil }
     if let name = syntax.constraint {
       guard let index = unique.first(where: { $0.name == name && $0.constraint != nil }) else {
+        guard !table.constraintNames.contains(name) else {
+          throw SQLError(.wrongObjectType, "constraint in ON CONFLICT clause has no associated index")
+        }
         throw SQLError(.undefinedObject, "constraint \"\(name)\" for table \"\(table.name)\" does not exist")
       }
       security.columns.note(\.selected, at: Set(index.usedColumns.map(table.position(ofColumn:))), of: scan)
