@@ -34,7 +34,7 @@ struct ConstraintEditor {
       var index = try IndexEditor(editor).define(syntax, on: table, label: syntax.constraintLabel)
       let isRedundant = table.allIndexes.contains {
         $0.columns.map(\.id) == index.columns.map(\.id) && $0.nullsAreDistinct == index.nullsAreDistinct
-          && $0.included == index.included && $0.hasTiming(of: index)
+          && $0.included == index.included && $0.hasTiming(of: index) && $0.inheritedFrom == nil
       }
       guard !isEmpty || constraint.name != nil || !isRedundant else { return }
       index.constraint = try editor.allocateOID(in: table.oid)
