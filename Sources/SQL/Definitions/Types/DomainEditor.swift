@@ -65,7 +65,14 @@ struct DomainEditor {
       throw SQLError(.invalidObjectDefinition, "check constraints for domains cannot be marked NO INHERIT")
     }
     var table = domain.asTable
-    let name = constraint.name ?? editor.chooseName(domain.name, [], "check", isTaken: table.constraintNames.contains)
+    let catalog = editor.names.catalog
+    let own = table.constraintNames
+    let schema = domain.schema
+    func isTaken(_ name: String) -> Bool {
+      own.contains(name) || catalog.types(withConstraintNamed: name).contains { $0.schema == schema }
+        || catalog.tables(withConstraintNamed: name).contains { $0.schema == schema }
+    }
+    let name = constraint.name ?? editor.chooseName(domain.name, [], "check", isTaken: isTaken)
     guard !table.constraintNames.contains(name) else {
       throw SQLError(.duplicateObject, "constraint \"\(name)\" for domain \"\(domain.name)\" already exists")
     }

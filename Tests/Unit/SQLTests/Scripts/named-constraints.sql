@@ -13,3 +13,12 @@ create table part partition of parted (id unique) for values in (5)
 select conname from pg_constraint where conrelid = 'part'::regclass order by 1
 > part_id_key
 > part_pkey
+-- The generated name of a domain's check avoids the other constraints of the schema.
+create domain y as bigint check (value >= 1)
+> CREATE DOMAIN
+alter domain y rename to renamed
+> ALTER DOMAIN
+create domain y as int check (value <> 3)
+> CREATE DOMAIN
+alter domain y drop constraint y_check1
+> ALTER DOMAIN
