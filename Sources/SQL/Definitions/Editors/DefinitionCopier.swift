@@ -62,8 +62,8 @@ struct DefinitionCopier {
 
   // MARK: - Indexes
 
-  /// Returns an index with a new name and new OIDs, and without comments.
-  func copy(_ original: IndexDescriptor) throws -> IndexDescriptor {
+  /// Returns an index with a new name and new OIDs, and without comments. `table` is the current form of the target.
+  func copy(_ original: IndexDescriptor, for table: TableDescriptor) throws -> IndexDescriptor {
     var index = original
     var parts: [String] = []
     for (position, key) in original.columns.enumerated() {
@@ -79,7 +79,7 @@ struct DefinitionCopier {
     parts += original.included.map { source.column($0).name }
     index.included = original.included.map(id)
     index.predicate = try original.predicate.map { try copy($0) }
-    index.name = try editor.claimName(nil, of: target, original.isDeclaredPrimary ? [] : parts, original.nameLabel)
+    index.name = try editor.claimName(nil, of: table, original.isDeclaredPrimary ? [] : parts, original.nameLabel)
     index.oid = try editor.allocateOID(in: target.oid)
     if original.constraint != nil { index.constraint = try editor.allocateOID(in: target.oid) }
     index.isValid = true

@@ -120,7 +120,7 @@ struct PartitionInheritance {
     if !index.expressions.allSatisfy({ $0.objects.isEmpty }) {
       try editor.access.requireOwnership(of: editor.access.securable(.table(table)))
     }
-    var copy = try copier.copy(index)
+    var copy = try copier.copy(index, for: table)
     copy.inheritedFrom = index.oid
     try copier.add(copy, to: &table, isEmpty: isEmpty)
   }
