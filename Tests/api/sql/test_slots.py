@@ -271,6 +271,19 @@ class LongerCases(Case):
         self.admin.execute("select pg_drop_replication_slot('typed')")
         self.assertEqual(messages(self.a), [])
 
+    def test_net_effects_on_a_typed_table_with_an_exclusion_constraint(self):
+        self.admin.execute("create publication p")
+        self.addCleanup(self.admin.execute, "drop publication p")
+        create(self.admin, "contested", temporary=True)
+        columns = [{"name": "id", "type": "int64"}, {"name": "c", "type": "text", "nullable": True}]
+        self.database.client.call("POST", "/v1/tables", {"name": "spans", "primary_key": ["id"], "columns": columns})
+        self.addCleanup(self.admin.execute, "drop table spans")
+        self.admin.execute("insert into spans values (5), (2)")
+        self.admin.execute("alter table spans add exclude using gist (int8range(id, id + 2) with &&)")
+        self.admin.execute("update spans set c = c")
+        self.assertEqual(messages(self.admin, "contested"), [])
+        self.admin.execute("select pg_drop_replication_slot('contested')")
+
     def test_the_slots_of_a_killed_node_are_released(self):
         victim = self.connect(3)
         create(victim, "brief", temporary=True)
