@@ -199,8 +199,7 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, raftDriver: raftDriver,
       readPath: readPath, readAhead: readAhead)
     historyGC = HistoryGC(
-      lane: lane, spaceBudget: spaceBudget, router: router, timestamps: timestamps, readPath: readPath,
-      proposer: proposer, pacer: pacer)
+      lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer, pacer: pacer)
     transactions = Transactions(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
       renderer: renderer, router: router, readPath: readPath, directReads: directReads, proposer: proposer,

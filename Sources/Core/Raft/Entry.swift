@@ -4,7 +4,7 @@ import FSPrimitives
 
 /// The type of an entry's payload. The raw value is part of the disk and wire formats.
 package enum EntryKind: UInt8, Sendable {
-  /// The first entry of a term. No payload.
+  /// The first entry of a term, or one that only advances the commit index (`Raft.proposeNoOp`). No payload.
   case noop = 0
   /// Opaque bytes for the state machine.
   case command = 1

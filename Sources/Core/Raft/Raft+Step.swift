@@ -50,9 +50,20 @@ extension RaftGroup {
   package func propose(
     _ payload: [UInt8], at now: Instant, into effects: inout RaftEffects
   ) throws(ProposalError) -> Proposal {
+    try propose(.command, payload, at: now, into: &effects)
+  }
+
+  /// Like `propose`, for an entry without a command. Its only effect is a greater commit index.
+  package func proposeNoOp(at now: Instant, into effects: inout RaftEffects) throws(ProposalError) {
+    _ = try propose(.noop, [], at: now, into: &effects)
+  }
+
+  @inline(__always) private func propose(
+    _ kind: EntryKind, _ payload: [UInt8], at now: Instant, into effects: inout RaftEffects
+  ) throws(ProposalError) -> Proposal {
     clock = max(clock, now)
     if let proposalError = proposalError(payload) { throw proposalError }
-    let index = appendOwn(.command, payload)
+    let index = appendOwn(kind, payload)
     broadcastAppends(into: &effects)
     maybeCommit(into: &effects)
     finish(into: &effects)

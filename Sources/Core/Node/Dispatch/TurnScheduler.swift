@@ -278,7 +278,7 @@ final class TurnScheduler {
       return
     }
     historyGC.releaseOldestPinIfShortOfSpace(lane.system)
-    historyGC.renewTimestamps()
+    proposer.renewTimestamps()
     if lane.now >= jobRunner.jobs.dueAt {
       jobRunner.runJobs()
       transactions.advisoryLocks.grantor.watch()

@@ -21,20 +21,18 @@ final class HistoryGC {
   private let system: Replica
   private let spaceBudget: SpaceBudget
   private let router: RequestRouter
-  private let timestamps: TimestampClient
   private let readPath: ReadPath
   private let proposer: Proposer
   private let pacer: BulkPacer
 
   init(
-    lane: Lane, spaceBudget: SpaceBudget, router: RequestRouter, timestamps: TimestampClient, readPath: ReadPath,
-    proposer: Proposer, pacer: BulkPacer
+    lane: Lane, spaceBudget: SpaceBudget, router: RequestRouter, readPath: ReadPath, proposer: Proposer,
+    pacer: BulkPacer
   ) {
     self.lane = lane
     system = lane.system
     self.spaceBudget = spaceBudget
     self.router = router
-    self.timestamps = timestamps
     self.readPath = readPath
     self.proposer = proposer
     self.pacer = pacer
@@ -196,16 +194,6 @@ final class HistoryGC {
   func advanceApplied(_ replica: Replica, isFinished: Bool) {
     replica.history.advanceInFlight = false
     if !isFinished { replica.history.advanceAt = lane.now }
-  }
-
-  /// Proposes a small command on the system shard when the oracle is low on timestamps. Writes to user tables alone
-  /// commit nothing there, so they open no new window.
-  func renewTimestamps() {
-    guard let committed = system.raft.committedInTerm, timestamps.isLow(at: committed),
-      !system.history.advanceInFlight,
-      !system.raft.isTransferring, spaceBudget.hasSpaceForInternalCommands(of: system)
-    else { return }
-    proposeAdvanceNow(system)
   }
 
   func checkInvariants(of replica: Replica) {

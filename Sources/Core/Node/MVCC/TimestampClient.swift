@@ -96,7 +96,9 @@ final class TimestampClient {
   }
 
   /// Returns true if the oracle needs a newly committed entry soon.
-  func isLow(at committed: LogIndex) -> Bool { oracle.isLow(at: committed) }
+  func isLow(at committed: LogIndex) -> Bool {
+    oracle.isLow(at: committed, upperHalf: lane.catalog.usesUpperTimestamps)
+  }
 
   /// Returns whether the oracle has served anything but the system shard since the previous call.
   func takeActivity() -> Bool {

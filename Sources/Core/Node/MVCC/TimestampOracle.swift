@@ -26,7 +26,7 @@ struct TimestampOracle {
   mutating func take(_ count: Int, at committed: LogIndex, in term: Term, upperHalf: Bool = false) -> Timestamp? {
     precondition(count <= Self.countMax, "a timestamp request is within its limit")
     if term != self.term || end - next < UInt64(count) || upperHalf != isUpperHalf {
-      let start = Self.window(committed, term) + (upperHalf ? Self.halfCount : 0)
+      let start = Self.start(committed, term, upperHalf: upperHalf)
       precondition(committed.rawValue < 1 << (63 - Self.windowBits), "a log has fewer than 2^43 entries")
       guard start >= end else { return nil }
       (self.term, next, end, isUpperHalf) = (term, start, start + Self.halfCount, upperHalf)
@@ -36,13 +36,15 @@ struct TimestampOracle {
   }
 
   /// Returns whether another entry should be committed soon, to open a new window.
-  func isLow(at committed: LogIndex) -> Bool {
-    end - next < Self.halfCount * 3 / 4 && Self.window(committed, term) < end
+  func isLow(at committed: LogIndex, upperHalf: Bool = false) -> Bool {
+    (end - next < Self.halfCount * 3 / 4 || upperHalf != isUpperHalf)
+      && Self.start(committed, term, upperHalf: upperHalf) < end
   }
 
   static func isInUpperHalf(_ timestamp: UInt64) -> Bool { timestamp & halfCount != 0 }
 
-  private static func window(_ committed: LogIndex, _ term: Term) -> UInt64 {
-    (Generation(of: term).firstTerm.rawValue + committed.rawValue) << windowBits
+  /// Returns the first timestamp of one half of an entry's window.
+  private static func start(_ committed: LogIndex, _ term: Term, upperHalf: Bool) -> UInt64 {
+    (Generation(of: term).firstTerm.rawValue + committed.rawValue) << windowBits + (upperHalf ? halfCount : 0)
   }
 }

@@ -223,6 +223,18 @@ final class Proposer {
     replicaSet.touch(replica)
   }
 
+  /// Commits an entry on the system shard when the oracle is low on timestamps, because only that opens a new window. Writes
+  /// to user tables commit nothing there. The entry must not be a command, which would itself need a timestamp.
+  func renewTimestamps() {
+    let system = lane.system
+    guard let committed = system.raft.committedInTerm, timestamps.isLow(at: committed),
+      system.raft.lastIndex == committed, spaceBudget.hasSpaceForInternalCommands(of: system)
+    else { return }
+    // After a refusal, a later turn tries again.
+    guard (try? raftDriver.proposeNoOp(to: system)) != nil else { return }
+    raftDriver.performRaftEffects(system)
+  }
+
   /// Proposes the batches that a timestamp request counted. Returns the first timestamp that is left over.
   func proposeGranted(_ grant: TimestampGrant) -> Timestamp {
     let replicas = grant.replicas

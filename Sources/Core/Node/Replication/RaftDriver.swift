@@ -93,6 +93,11 @@ final class RaftDriver {
     try replica.raft.propose(payload, at: lane.now, into: &raftEffects)
   }
 
+  /// Appends an entry without a command. The caller must call `performRaftEffects` afterwards.
+  func proposeNoOp(to replica: Replica) throws(ProposalError) {
+    try replica.raft.proposeNoOp(at: lane.now, into: &raftEffects)
+  }
+
   /// Starts or cancels a membership change. The caller must call `performRaftEffects` afterwards, also after an error.
   func proposeMembers(_ change: MemberChange, to replica: Replica) throws(MemberChangeError) -> Proposal {
     try replica.raft.changeMembers(change, at: lane.now, into: &raftEffects)
