@@ -169,6 +169,20 @@ class Pages(SignedIn):
             browser.wait_for(f"main {selector}", text)
             self.assertEqual(browser.texts("main [role=alert]"), [], title)
 
+    def test_the_overview_shows_the_last_check(self):
+        def check():
+            subprocess.run([FSCLUSTER, "check", "--table", "behind", "--directory", cluster.path], capture_output=True, timeout=120)
+            browser.driver.refresh()
+
+        sql("create table behind (id serial)")
+        sql("insert into behind values (5)")
+        check()
+        browser.wait_for(".banner .problems", "A check has found 1 problem in table public.behind of database filestore.")
+        sql("delete from behind")
+        check()
+        browser.wait_for(".banner", "UTC, no problems.")
+        sql("drop table behind")
+
     def test_the_overview_names_a_transaction_that_blocks_a_writer(self):
         holder = cluster.call("POST", "/v1/transactions", {}).json["id"]
         path = "/v1/tables/hashed/rows/blocked"
