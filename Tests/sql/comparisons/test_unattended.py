@@ -102,6 +102,9 @@ class Contexts(Case):
             problems += matrix.analyze()
         with self.context("the console and fscluster read the catalog") as problems:
             problems += matrix.tools()
+        with self.context("the data is checked") as problems:
+            matrix.fscluster("check", "--database", DATABASE, codes=(0, 1, 3))
+            problems += matrix.escalations(allowed=unattended.RANKS[:-1])
         with self.context("a backup is taken") as problems:
             matrix.fscluster("backup", "create", "backups")
             problems += matrix.escalations(allowed=())
