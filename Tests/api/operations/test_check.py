@@ -20,7 +20,8 @@ import psycopg
 
 import marks
 import postgres
-from client import Client, Connections, Database, Problem
+import test_standby
+from client import NODES, Client, Connections, Database, Problem
 from cluster import FSCLUSTER, Cluster, free_ports
 
 # The hash of the layout that all of SQL's tables of keys and values have.
@@ -660,6 +661,45 @@ class BesideOtherWork(Case):
             self.assertTrue(all(writer.result() > 0 for writer in writers))
         self.assertTrue(any(result["totals"]["entries"] > 0 for result in checks))
         self.assertEqual({note["kind"] for result in checks for note in result["notes"]} - {"replaced"}, set())
+
+
+@marks.full
+class NodeFailure(Case):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Database(cls.addClassCleanup).cluster
+
+    def test_the_check_continues_on_another_node(self):
+        self.sql("create function slow(int) returns int immutable return $1",
+                 "create table t (id int primary key); create index by_slow on t (slow(id)); insert into t select generate_series(1, 20)",
+                 "create or replace function slow(int) returns int immutable language plpgsql as 'begin perform pg_sleep(0.3); return $1; end'")
+        with concurrent.futures.ThreadPoolExecutor(1) as threads:
+            result = threads.submit(self.assert_clean)
+            self.cluster.wait(lambda: self.client.call("GET", "/v1/snapshots").json["snapshots"], "the check has begun")
+            for node in NODES:
+                self.cluster.kill(node)
+                self.cluster.start(node)
+                self.cluster.wait_ready(node)
+            self.assertEqual(result.result()["totals"]["rows"], 20)
+        self.default = self.connect("filestore")
+
+
+@marks.full
+class Standby(test_standby.Case):
+    def test_a_standby_is_checked_and_stores_no_result(self):
+        with postgres.connect(self.east.cluster) as session:
+            session.execute("create table t (id serial primary key, up int references t, v int unique); insert into t (v) values (1), (2)")
+            self.passes(self.west, *self.link_options(self.east))
+            session.execute("set session_replication_role = replica; insert into t (up) values (9)")
+            self.table.put(1, 5)
+            self.west.cluster.wait(lambda: self.copy.get(1) == 5, "the standby has the orphan")
+            done = subprocess.run([FSCLUSTER, "check", "--json", "--directory", self.west.cluster.path], capture_output=True, text=True, timeout=120)
+            self.assertEqual(done.returncode, 3, done.stderr)
+            result = json.loads(done.stdout)
+            self.assertEqual(([problem["rows"] for problem in result["problems"]], result["stored"]), ([["(id)=(3) refers to (up)=(9)"]], False))
+            session.execute("delete from t")
+            self.table.put(1, 6)
+            self.west.cluster.wait(lambda: self.copy.get(1) == 6, "the standby has no orphan")
 
 
 @marks.full
