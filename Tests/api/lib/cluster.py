@@ -71,10 +71,13 @@ class Cluster:
     """Three nodes on 127.0.0.1, or one for each of `ports`, created by `fscluster init` and run by `filestored`.
 
     `launcher` is a command that runs the nodes in the network namespace that has `host`.
+
+    `destroy` checks the data of a healthy cluster. A test that damages data on purpose sets `is_damaged`.
     """
 
     host = "127.0.0.1"
     launcher = ()
+    is_damaged = False
 
     def __init__(self, name="api", ports=None, host=host, launcher=launcher):
         self.host = host
@@ -150,7 +153,8 @@ class Cluster:
                 process.wait(timeout=40)
 
     def destroy(self, keep):
-        """Removes the cluster. Fails if a node has contained a trap that no test has injected, because that is a bug."""
+        """Removes the cluster. Fails if its data is damaged, or if a node has contained a trap that no test has injected."""
+        damage = self._find_damage()
         if "LLVM_PROFILE_FILE" in os.environ:
             self._save_coverage()
         for process in self.processes.values():
@@ -165,6 +169,30 @@ class Cluster:
         else:
             shutil.rmtree(self.directory)
         assert not bugs, "".join(bugs[:5])
+        assert not damage, "fscluster check has found damage:\n" + "\n".join(damage[:5])
+
+    def _fscluster(self, *arguments, seconds):
+        """Runs this release's program. Returns None if it takes too long."""
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            command = [os.environ["FSCLUSTER"], *arguments, "--directory", self.path]
+            return subprocess.run(command, capture_output=True, text=True, timeout=seconds)
+
+    def _find_damage(self):
+        """Returns the problems that `fscluster check` finds, if the cluster is healthy and all of its nodes run this release."""
+        processes = self.processes.values()
+        if self.is_damaged or not processes or any(one.poll() is not None or os.environ["FILESTORED"] not in one.args for one in processes):
+            return []
+        status = self._fscluster("status", seconds=10)
+        if status is None or status.returncode != 0:
+            return []
+        done = self._fscluster("check", "--json", "--function-timeout", "10s", seconds=120)
+        if done is None or not done.stdout:
+            # A test may leave a healthy cluster that cannot be checked, for example with an unfinished restore.
+            reason = "it takes too long" if done is None else done.stderr.strip()
+            print(f"the data was not checked: {reason}")
+            return [reason] if "internal-error" in reason else []
+        # Tests insert explicit keys without advancing the sequences.
+        return [json.dumps(problem)[:1000] for problem in json.loads(done.stdout)["problems"] if problem["kind"] != "sequence"]
 
     def contained_traps(self, node):
         """Returns the lines of a node's log that report a contained trap."""

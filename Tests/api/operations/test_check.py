@@ -446,6 +446,23 @@ class Command(Case):
         self.assertEqual(self.client.call("GET", "/v1/snapshots").json["snapshots"], [])
 
 
+class EndOfTest(unittest.TestCase):
+    def destroy_cluster_with_orphan(self, is_damaged):
+        cluster = Cluster("check", ports=free_ports(1))
+        cluster.is_damaged = is_damaged
+        try:
+            cluster.start(1)
+            cluster.wait_ready(1)
+            with postgres.connect(cluster) as session:
+                session.execute("create table t (id int primary key, up int references t); set session_replication_role = replica; insert into t values (1, 2)")
+        finally:
+            cluster.destroy(keep=False)
+
+    def test_damage_fails_a_test_unless_it_is_declared(self):
+        self.assertRaisesRegex(AssertionError, "t_up_fkey", self.destroy_cluster_with_orphan, is_damaged=False)
+        self.destroy_cluster_with_orphan(is_damaged=True)
+
+
 class Steps(Case):
     """These call the nodes as the command does, in order to act between its requests."""
 

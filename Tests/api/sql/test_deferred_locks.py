@@ -113,6 +113,7 @@ class DeferredLocks(unittest.TestCase):
         self.assertEqual(self.lines(sale), [1, 2])
 
     def test_an_orphan_is_not_replaced(self):
+        self.addCleanup(self.admin.execute, "delete from items where sale = -1")
         self.admin.execute("begin; set local session_replication_role = replica; insert into items values (-1, 2, 'orphan'); commit")
         self.begin_sale()
         self.session.execute("insert into sales values (-1); insert into items values (-1, 2)")
