@@ -26,6 +26,25 @@ def failure(result):
     return Result(*texts, position=result.error_field(pq.DiagnosticField.STATEMENT_POSITION))
 
 
+def decoded(result, binary=False):
+    """Converts a result of libpq to a `Result`."""
+    if result.status == pq.ExecStatus.FATAL_ERROR:
+        return failure(result)
+    columns = range(result.nfields)
+
+    def decode(value, column):
+        if not binary:
+            return value.decode()
+        # The header of an array says whether it may have nulls. PostgreSQL leaves that set in a slice without any.
+        return (value[:4] + value[8:] if result.ftype(column) in ARRAYS else value).hex()
+
+    values = ((result.get_value(row, column) for column in columns) for row in range(result.ntuples))
+    return Result(
+        None, tag=(result.command_status or b"").decode(), names=tuple(result.fname(column).decode() for column in columns),
+        types=tuple(result.ftype(column) for column in columns),
+        rows=tuple(tuple(None if value is None else decode(value, column) for column, value in enumerate(row)) for row in values))
+
+
 class Connection:
     def __init__(self, settings):
         self.connection = pq.PGconn.connect(settings.encode())
@@ -52,21 +71,7 @@ class Connection:
             *_, result = iter(self.connection.get_result, None)
         if self.connection.status != pq.ConnStatus.OK:
             raise ConnectionError(f"the connection was lost in: {statement}")
-        if result.status == pq.ExecStatus.FATAL_ERROR:
-            return failure(result)
-        columns = range(result.nfields)
-
-        def decode(value, column):
-            if not binary:
-                return value.decode()
-            # The header of an array says whether it may have nulls. PostgreSQL leaves that set in a slice without any.
-            return (value[:4] + value[8:] if result.ftype(column) in ARRAYS else value).hex()
-
-        values = ((result.get_value(row, column) for column in columns) for row in range(result.ntuples))
-        return Result(
-            None, tag=(result.command_status or b"").decode(), names=tuple(result.fname(column).decode() for column in columns),
-            types=tuple(result.ftype(column) for column in columns),
-            rows=tuple(tuple(None if value is None else decode(value, column) for column, value in enumerate(row)) for row in values))
+        return decoded(result, binary)
 
     def describe(self, statement):
         """Prepares a statement without running it. The result has only the error or the types of the columns."""

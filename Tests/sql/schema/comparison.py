@@ -1,0 +1,143 @@
+"""Runs a program in one session of each server, and compares everything that can be observed."""
+
+import collections
+
+from . import integrity, state, steps
+from .differences import Difference, Found, Remedy
+
+
+class _Explained(Exception):
+    """Ends a run of the program, because the servers are no longer in step."""
+
+    def __init__(self, remedy, position):
+        super().__init__(remedy)
+        self.remedy = remedy
+        self.position = position
+
+
+def compare(filestore, postgres, program, rules, uses):
+    """Raises `Found` at the first difference that no rule explains. Adds pairs of a rule and a description to the set `uses`."""
+    program = list(program)
+    while True:
+        with filestore.sessions(1) as (ours,), postgres.session() as theirs:
+            try:
+                _Run(filestore, postgres, ours, theirs, rules, uses).run(program)
+                return
+            except _Explained as explained:
+                if explained.remedy is Remedy.END:
+                    return
+                position = explained.position - (explained.remedy is Remedy.OMIT_PREVIOUS_STEP)
+                program[position:position + 1] = ["rollback"] if program[position] == "commit" else []
+        filestore.clear()
+
+
+def surplus(ours, theirs):
+    """Returns the items that only the first multiset has, and those that only the second has."""
+    ours = collections.Counter(ours)
+    theirs = collections.Counter(theirs)
+    return sorted((ours - theirs).elements(), key=str), sorted((theirs - ours).elements(), key=str)
+
+
+class _Run:
+    def __init__(self, filestore, postgres, ours, theirs, rules, uses):
+        self._filestore = filestore
+        self._postgres = postgres
+        self._ours = ours
+        self._theirs = theirs
+        self._rules = rules
+        self._uses = uses
+        self._history = []
+        self._transaction = []
+        self._slots = []
+        self._has_failed_since_alignment = False
+
+    def run(self, program):
+        try:
+            for step in program:
+                self._run_step(step)
+            if not self._theirs.is_idle:
+                self._run_step("rollback")
+            self._run_step(steps.CHECK)
+        except (ConnectionError, RuntimeError) as error:
+            raise Found(Difference("failure", f"{error}\n{self._filestore.last_words()}", history=self._history)) from error
+
+    def _run_step(self, step):
+        self._history.append(step)
+        self._transaction = [step] if self._theirs.is_idle else [*self._transaction, step]
+        is_outside_session = step == steps.CHECK or steps.annotation(step, "slot") or steps.annotation(step, "api")
+        if is_outside_session and not self._theirs.is_idle:
+            # Only shrinking can put such a step into a transaction, for whose locks it would then wait.
+            return
+        if step == steps.CHECK:
+            self._compare_state()
+        elif plugin := steps.annotation(step, "slot"):
+            self._slots = [state.Slot(server.observer, plugin) for server in (self._filestore, self._postgres)]
+        else:
+            compare_step = self._compare_call if is_outside_session else self._compare_statement
+            compare_step(step)
+            self._align_sequences()
+            if self._slots and self._theirs.is_idle:
+                self._compare_sets("slot", *(slot.read() for slot in self._slots))
+
+    def _compare_statement(self, step):
+        ours = self._ours.run_step(step)
+        theirs = self._theirs.run_step(step)
+        self._has_failed_since_alignment |= theirs.state is not None
+        if ours.state != theirs.state:
+            self._explain("outcome", ours, theirs)
+        elif ours.state is None:
+            if ours.tag != theirs.tag:
+                self._explain("tag", ours, theirs)
+            if ours.names != theirs.names or any(surplus(ours.rows, theirs.rows)):
+                self._explain("rows", ours, theirs)
+            self._compare_sets("traces", self._ours.traces, self._theirs.traces)
+
+    def _compare_call(self, step):
+        ours = self._filestore.call(step)
+        theirs = self._postgres.call(step)
+        self._has_failed_since_alignment |= theirs.state is not None
+        # The row API has its own error codes.
+        if (ours.state is None) != (theirs.state is None) or ours.state == "internal":
+            self._explain("outcome", ours, theirs)
+
+    def _align_sequences(self):
+        """After a failed statement, gives PostgreSQL's sequences the values of FileStore's if a rule allows them to differ."""
+        if not self._has_failed_since_alignment or self._theirs.has_failed:
+            return
+        self._has_failed_since_alignment = False
+        query = "select * from tester.sequences()"
+        if theirs := self._theirs.rows(query):
+            ours, theirs = surplus(self._ours.rows(query), theirs)
+            if ours:
+                self._explain("sequences after an error", ours, theirs)
+            for name, value in ours:
+                self._theirs.require(f"select tester.set_sequence('{name}', {value or 'null'})")
+
+    def _compare_state(self):
+        observers = (self._filestore.observer, self._postgres.observer)
+        ours, theirs = (state.catalog(observer, self._history) for observer in observers)
+        for part in theirs:
+            only_ours, only_theirs = surplus(ours[part], theirs[part])
+            for name in sorted({row[0] for row in only_ours + only_theirs}):
+                self._explain(f"catalog of {part}", *([row for row in rows if row[0] == name] for rows in (only_ours, only_theirs)))
+        relations = state.stored_relations(self._postgres.observer)
+        self._compare_sets("table contents", *(state.contents(observer, relations) for observer in observers))
+        for name, evidence in integrity.problems(self._filestore.observer):
+            self._explain(name, evidence, ())
+
+    def _compare_sets(self, aspect, ours, theirs):
+        only_ours, only_theirs = surplus(ours, theirs)
+        if only_ours or only_theirs:
+            self._explain(aspect, only_ours, only_theirs)
+
+    def _explain(self, aspect, ours, theirs):
+        """Returns if the program can continue."""
+        difference = Difference(aspect, ours, theirs, list(self._history), list(self._transaction))
+        rule = next((rule for rule in self._rules if rule.applies(difference)), None)
+        if rule is None:
+            raise Found(difference)
+        self._uses.add((rule, f"{difference.step}\n{difference.describe()}"))
+        # Two errors have the same effect, whatever their SQLSTATEs are.
+        have_both_failed = aspect == "outcome" and all(difference.states)
+        if rule.remedy is not Remedy.NONE and not (have_both_failed and rule.remedy is Remedy.OMIT_STEP):
+            raise _Explained(rule.remedy, len(self._history) - 1)

@@ -1,0 +1,102 @@
+"""What a program can find, and the rules that explain some of it."""
+
+import enum
+import re
+from dataclasses import dataclass, field
+from typing import Callable
+
+from . import steps
+
+
+@dataclass
+class Difference:
+    """An observation that needs an explanation.
+
+    `aspect` says what was observed: `outcome`, `tag`, `rows` or `traces` of a step, `slot`, a part of the state such as
+    `table contents`, or a broken invariant. `ours` and `theirs` are the observations in FileStore and PostgreSQL. They are
+    `Result`s for the aspects `outcome`, `tag` and `rows`, and otherwise lists of the items that the other server lacks.
+    """
+
+    aspect: str
+    ours: object
+    theirs: object = ()
+    # The steps that have run, of which the last one has shown the difference.
+    history: list = field(default_factory=list)
+    # The steps of the transaction to which that step belongs, including itself.
+    transaction: list = field(default_factory=list)
+
+    @property
+    def step(self):
+        return self.history[-1]
+
+    @property
+    def states(self):
+        """The SQLSTATEs of FileStore and PostgreSQL if these differ, with None for success. Otherwise an empty tuple."""
+        return (self.ours.state, self.theirs.state) if self.aspect == "outcome" else ()
+
+    def step_has(self, pattern):
+        return re.search(pattern, self.step) is not None
+
+    def transaction_has(self, pattern):
+        return any(re.search(pattern, step) for step in self.transaction)
+
+    def history_has(self, pattern):
+        return any(re.search(pattern, step) for step in self.history)
+
+    def symptom(self):
+        """Returns a summary without names and values. Shrinking preserves it."""
+        if self.aspect != "outcome":
+            return self.aspect
+        ours, theirs = (state or "success" for state in self.states)
+        message = re.sub(r'"[^"]*"|\S*\d\S*', "_", self.ours.message or self.theirs.message)
+        return f"{ours} instead of {theirs}: {message[:90]}"
+
+    def kind(self):
+        """Returns the name under which reports group the differences of minimal programs."""
+        last = next((step for step in reversed(self.history) if step not in (steps.CHECK, "commit")), self.step)
+        return f"{self.symptom()} [{steps.command(last)}]"
+
+    def describe(self):
+        return f"-- {self.aspect}\n--   FileStore:  {_show(self.ours)}\n--   PostgreSQL: {_show(self.theirs)}"
+
+
+def _show(observed):
+    if hasattr(observed, "state"):
+        return f"{observed.state} {observed.message}" if observed.state else f"{observed.tag} {list(observed.rows) or ''}"[:600]
+    return str(observed).replace("\n", "\n--     ")[:1500]
+
+
+class Remedy(enum.Enum):
+    """How the two servers get back in step after an explained difference."""
+
+    NONE = "they still have the same state"
+    OMIT_STEP = "run the program again without the step"
+    OMIT_PREVIOUS_STEP = "run the program again without the step before, whose effect this one has shown"
+    END = "end the program"
+
+
+@dataclass(frozen=True)
+class Rule:
+    name: str
+    reason: str
+    applies: Callable
+    remedy: Remedy
+
+
+class Rules(list):
+    def rule(self, remedy):
+        """Adds a predicate on a `Difference`. Its name is that of the rule, and its docstring is the reason."""
+
+        def register(applies):
+            self.append(Rule(applies.__name__.replace("_", " "), " ".join(applies.__doc__.split()), applies, remedy))
+            return applies
+
+        return register
+
+
+class Found(Exception):
+    """Ends a program at a difference that no rule explains."""
+
+    def __init__(self, difference):
+        super().__init__(difference.symptom())
+        self.difference = difference

@@ -1,0 +1,218 @@
+"""Generates a program from a seed.
+
+PostgreSQL runs each candidate step. The generator reads the resulting catalog to choose the next step, and discards most of the
+candidates that fail or change no row. The program is run from its start afterwards, so discarded candidates leave no trace.
+"""
+
+import random
+
+from . import ledger, steps
+from .catalog import Catalog
+from .choices import FEATURES, Choices, Inapplicable
+from .operations import OPERATIONS, hierarchies, objects, row_api, tables, writes
+from .operations.registry import Purpose
+
+# The weights of the purposes while a schema is built, afterwards, and in concurrent transactions.
+BUILDING = {Purpose.BUILD: 6, Purpose.CHANGE: 0.5, Purpose.ROWS: 3.5, Purpose.SESSION: 0.2}
+WORKING = {Purpose.BUILD: 1.5, Purpose.CHANGE: 3.5, Purpose.ROWS: 4.5, Purpose.SESSION: 1.5}
+CONTENDING = {Purpose.BUILD: 0.5, Purpose.CHANGE: 1, Purpose.ROWS: 8, Purpose.SESSION: 0.5}
+# The features that most others need in order to matter. A program has them more often than the others.
+COMMON_FEATURES = ("transactions", "foreign keys", "partitions")
+# The ledger cannot account for rows that an observer does not see. Rights belong to the comparison with PostgreSQL.
+FEATURES_OF_ONE_SESSION = {"temporary", "slots", "roles", "policies", "cursors", "prepared"}
+# The SQLSTATEs, or their classes, that depend on the rows, the rights or the session. Other errors are mostly trivial.
+NOTABLE_ERRORS = ("23", "44", "2B", "55", "42501", "P0")
+TRANSACTION_CONTROL = ("begin", "commit", "rollback", "savepoint", "release")
+ATTEMPTS_MAX = 40
+
+
+class Generator:
+    """Makes one program, on a session of PostgreSQL in an empty database."""
+
+    def __init__(self, connection, seed, sessions):
+        self._connection = connection
+        self._sessions = sessions
+        self._random = random.Random(f"{seed} {sessions}")
+        features = {name for name in FEATURES if self._random.random() < (0.75 if name in COMMON_FEATURES else 0.5)}
+        if "policies" in features:
+            features.add("roles")
+        features = features | {"one session"} if sessions == 1 else features - FEATURES_OF_ONE_SESSION | {"trail"}
+        self._choose = Choices(self._random, features)
+        self._choose.catalog = Catalog(connection)
+        # Each program also favors some operations, so that it repeats them.
+        self._weights = {one: one.weight * self._random.choice((0.3, 1, 1, 3)) for one in OPERATIONS if features.issuperset(one.features)}
+        self._tolerance = self._random.choice((0.1, 0.25, 0.5))
+        self._program = []
+
+    def program(self):
+        length = self._random.randint(30, 60)
+        self._prepare_database()
+        self._build_schema(len(self._program) + length // 3)
+        if self._sessions == 1:
+            self._work(length)
+        else:
+            self._contend(length)
+        return self._program
+
+    # -- the parts of a program
+
+    def _prepare_database(self):
+        choose = self._choose
+        if choose.has("publications"):
+            self._keep(*(f"create publication {name}" for name in objects.PUBLICATIONS))
+        if choose.chance(0.6, "slots"):
+            self._program.append(f"/*slot {'pgoutput' if choose.has('publications') else 'test_decoding'}*/")
+        if choose.chance(0.3, "colocation"):
+            self._keep(f"select /*filestore from set_config('filestore.shard_by', '{choose.one('partition', 'schema')}', false)*/")
+        if choose.has("roles"):
+            self._keep("grant all on schema public to public")
+            if choose.chance(0.6):
+                self._keep(*(f"alter default privileges grant all on {kind} to {choose.one('u1', 'public')}" for kind in ("tables", "sequences")))
+            if choose.chance(0.25):
+                self._keep("set role u1")
+
+    def _build_schema(self, length):
+        choose = self._choose
+        for feature, make in ("domains", objects.create_domain), ("enums", objects.create_enum), ("composites", objects.create_composite):
+            if choose.chance(0.6, feature):
+                self._add(lambda: make)
+        for _ in range(choose.one(2, 2, 3)):
+            self._add(lambda: row_api.create_typed_storage if choose.chance(0.4, "row API") else tables.create_table, tolerance=0)
+            while any(hierarchies.is_childless(choose, table) for table in choose.catalog.relations):
+                if not self._add(lambda: hierarchies.create_partition, tolerance=0):
+                    break
+            if choose.chance(0.6, "partitions"):
+                self._add(lambda: hierarchies.create_partition, tolerance=0)
+            for _ in range(choose.one(1, 2)):
+                self._add(lambda: writes.insert, tolerance=0)
+        length = max(length, len(self._program) + 5)
+        while len(self._program) < length and self._add(lambda: self._draw(BUILDING)):
+            pass
+
+    def _work(self, length):
+        choose = self._choose
+        length = max(length, len(self._program) + 20)
+        while len(self._program) < length:
+            if choose.chance(0.35, "transactions"):
+                self._transaction(WORKING, self._random.randint(2, 9))
+            elif not self._add(lambda: self._draw(WORKING)):
+                break
+            if choose.chance(0.03):
+                self._program.append(steps.CHECK)
+        # The final check runs in another session, which cannot see these tables.
+        self._keep(*(f"table {table.name}" for table in choose.catalog.of_kind("r") if table.is_temporary))
+
+    def _transaction(self, mix, length, first=None):
+        choose = self._choose
+        level = choose.maybe(f" isolation level {choose.one('repeatable read', 'serializable')}", 0.6, "isolation")
+        self._keep(f"begin{level}")
+        if first:
+            self._add(first)
+        elif choose.chance(0.2, "deferral"):
+            self._keep("set constraints all deferred")
+        for _ in range(length):
+            is_undone = choose.chance(0.2, "savepoints")
+            if is_undone:
+                self._keep("savepoint undone")
+            self._add(lambda: self._draw(mix))
+            if self._connection.has_failed:
+                break
+            if is_undone and "undone" in choose.savepoints:
+                self._keep("rollback to undone")
+        self._keep("rollback" if choose.chance(0.12) else "commit")
+
+    def _contend(self, length):
+        """Adds rounds, in each of which the sessions run one transaction each. PostgreSQL runs these one after another."""
+        choose = self._choose
+        self._program += ledger.SETUP + [steps.CHECK]
+        length = max(length, len(self._program) + 30)
+        while len(self._program) < length:
+            scripts = []
+            for session in range(1, self._sessions + 1):
+                start = len(self._program)
+                if session == 1 or choose.chance(0.4):
+                    self._transaction(CONTENDING, choose.one(0, 0, 1, 2), lambda: choose.one(writes.lock_rows, writes.update, self._draw(CONTENDING)))
+                else:
+                    self._add(lambda: choose.one(writes.update, writes.delete, self._draw(CONTENDING), self._draw(WORKING)))
+                script = self._program[start:]
+                del self._program[start:]
+                if choose.chance(0.25):
+                    script.insert(self._random.randint(0, len(script)), ledger.bank_step(choose))
+                scripts.append([step if steps.annotation(step, "api") else f"/*session {session}*/ {step}" for step in script])
+            self._program += self._interleave(scripts) + [steps.CHECK]
+
+    def _interleave(self, scripts):
+        """Merges the scripts. Transactions tend to end late, and only after a change of an unrelated table."""
+        merged = []
+        is_disturbed = False
+        while scripts := [script for script in scripts if script]:
+            is_end = [script[0].endswith(("commit", "rollback")) for script in scripts]
+            weights = [(0.03 if ends else 1) * (4 if place == 0 else 1) for place, ends in enumerate(is_end)]
+            (place,) = self._random.choices(range(len(scripts)), weights)
+            if is_end[place] and not is_disturbed and self._choose.chance(0.8):
+                merged.append(f"/*session 0*/ {ledger.unrelated_change(self._choose)}")
+            is_disturbed = is_end[place]
+            merged.append(scripts[place].pop(0))
+        return merged
+
+    # -- single steps
+
+    def _draw(self, mix):
+        (purpose,) = self._random.choices(list(mix), list(mix.values()))
+        candidates = [one for one in self._weights if one.purpose is purpose]
+        return self._random.choices(candidates, [self._weights[one] for one in candidates])[0].make
+
+    def _add(self, draw, tolerance=None):
+        """Tries the operations that `draw` returns until a step is kept. Returns false if none was."""
+        for _ in range(ATTEMPTS_MAX):
+            try:
+                made = draw()(self._choose)
+            except Inapplicable:
+                continue
+            start = len(self._program)
+            for step in [made] if isinstance(made, str) else made:
+                if not self._try(step, self._tolerance if tolerance is None else tolerance):
+                    break
+            if len(self._program) > start:
+                return True
+        return False
+
+    def _try(self, step, tolerance):
+        """Runs a candidate, and decides whether the program keeps it. Returns whether the candidate was kept and has succeeded."""
+        choose = self._choose
+        if step.startswith("set ") and step in self._program[-8:]:
+            return False
+        if step.startswith(TRANSACTION_CONTROL):
+            self._keep(step)
+            return True
+        result = self._connection.probe(step)
+        if result.state is None:
+            is_write = result.tag.startswith(("INSERT", "UPDATE", "DELETE", "MERGE", "COPY"))
+            if is_write and result.tag.endswith(" 0") and not choose.chance(0.2):
+                return False
+            self._program.append(step)
+            if is_write or step.startswith("select"):
+                choose.history.append(step)
+            else:
+                choose.catalog = Catalog(self._connection)
+            return True
+        if not choose.chance(tolerance if result.state.startswith(NOTABLE_ERRORS) else tolerance / 2):
+            return False
+        if not choose.in_transaction:
+            self._program.append(step)
+        elif choose.chance(0.9, "savepoints"):
+            self._program += ["savepoint failing", step, "rollback to failing"]
+        elif choose.chance(0.3):
+            self._keep(step)
+        return False
+
+    def _keep(self, *kept):
+        """Runs steps, and keeps them whatever their outcome is."""
+        choose = self._choose
+        for step in kept:
+            self._connection.run_step(step)
+            self._program.append(step)
+            choose.in_transaction = not self._connection.is_idle
+            choose.savepoints = steps.savepoints_after(step, choose.savepoints) if choose.in_transaction else []
+            if not self._connection.has_failed and not step.startswith(("begin", "savepoint", "release")):
+                choose.catalog = Catalog(self._connection)

@@ -1,0 +1,98 @@
+"""Checks through SQL that the rows of a database obey its catalog. It needs no reference, and works on any release."""
+
+import re
+
+_TABLES = r"""select oid from pg_class where relkind in ('r', 'p', 'm') and relispopulated
+              and relnamespace in (select oid from pg_namespace where nspname ~ '^(public|bank|s\d+)$')"""
+
+
+def problems(session):
+    """Returns pairs of the name of a broken invariant and its evidence."""
+    tables = dict(session.rows(f"select oid::regclass, relkind from pg_class where oid in ({_TABLES})"))
+    checks = [*_constraints(session, tables), *_columns(session), *_bounds(session)]
+    session.require("set enable_indexscan = off; set enable_result_cache = off")
+    try:
+        found = [(name, f"{rows[:3]} from: {query}") for name, query in checks if (rows := session.rows(query))]
+        return found + list(_indexes(session, tables))
+    finally:
+        session.require("reset all")
+
+
+def _whole(tables, name):
+    """A constraint covers the partitions of a table, but not its inheritance children."""
+    return name if tables[name] == "p" else f"only {name}"
+
+
+def _constraints(session, tables):
+    query = f"select conrelid::regclass, contype, pg_get_constraintdef(oid) from pg_constraint where convalidated and conrelid in ({_TABLES})"
+    for table, kind, definition in session.rows(f"{query} and conparentid = 0"):
+        rows = _whole(tables, table)
+        if kind == "c":
+            yield "violated check", f"select * from {rows} where not {definition.removeprefix('CHECK').removesuffix('NO INHERIT')}"
+        elif kind == "f":
+            own, parent, referenced = re.match(r"FOREIGN KEY \((.*?)\) REFERENCES (\S+?)\((.*?)\)", definition).groups()
+            pairs = list(zip(own.split(", "), referenced.split(", ")))
+            present = (" or " if "MATCH FULL" in definition else " and ").join(f"c.{column} is not null" for column, _ in pairs)
+            equal = " and ".join(f"p.{other} = c.{column}" for column, other in pairs)
+            yield "orphan", f"select * from {rows} c where ({present}) and not exists (select from {_whole(tables, parent)} p where {equal})"
+        elif kind == "x":
+            elements, condition = re.match(r"EXCLUDE USING \w+ \((.*? WITH [=&]+)\)(?: WHERE (\(.*\)))?", definition).groups()
+            keys = re.findall(r"(?:^|, )(.*?) WITH ([=&]+)", elements)
+            outputs = ", ".join(f"{key} as k{place}" for place, (key, _) in enumerate(keys))
+            conflict = " and ".join(f"x.k{place} {operator} y.k{place}" for place, (_, operator) in enumerate(keys))
+            entries = f"select row_number() over () as n, {outputs} from {rows} where {condition or 'true'}"
+            yield "violated exclusion", f"with e as materialized ({entries}) select * from e x, e y where x.n < y.n and {conflict}"
+
+
+def _columns(session):
+    query = f"""
+        select attrelid::regclass, string_agg(case attgenerated when 's'
+            then format('%I is distinct from (%s)::%s', attname, pg_get_expr(adbin, adrelid), format_type(atttypid, atttypmod))
+            else format('%I::text is null', attname) end, ' or ')
+        from pg_attribute left join pg_attrdef on adrelid = attrelid and adnum = attnum
+        where attrelid in ({_TABLES}) and attnum > 0 and not attisdropped and (attnotnull or attgenerated = 's') group by attrelid"""
+    for table, condition in session.rows(query):
+        yield "null or wrong generated value", f"select * from only {table} where {condition}"
+
+
+def _bounds(session):
+    query = f"select oid::regclass, pg_get_partition_constraintdef(oid) from pg_class where oid in ({_TABLES}) and relispartition and relkind = 'r'"
+    for table, condition in session.rows(query):
+        if condition:
+            yield "row outside its partition", f"select * from {table} where not ({condition})"
+
+
+def _indexes(session, tables):
+    query = f"""
+        select indrelid::regclass, indexrelid::regclass, indisunique, indnullsnotdistinct, coalesce(pg_get_expr(indpred, indrelid), 'true'),
+          (select string_agg(pg_get_indexdef(indexrelid, n, false), '|' order by n) from generate_series(1, indnkeyatts) n), amname
+        from pg_index join pg_class c on c.oid = indexrelid join pg_am am on am.oid = relam where indisvalid and indrelid in ({_TABLES})"""
+    for table, index, is_unique, nulls_are_equal, predicate, key_list, method in session.rows(query):
+        keys = key_list.split("|")
+        source = f"from {_whole(tables, table)} t where {predicate}"
+        session.require("set enable_indexscan = off; set enable_seqscan = on")
+        if is_unique == "t":
+            present = "" if nulls_are_equal == "t" else "".join(f" and ({key})::text is not null" for key in keys)
+            if rows := session.rows(f"select {', '.join(keys)} {source}{present} group by {', '.join(keys)} having count(*) > 1"):
+                yield "duplicate key", f"{rows[:3]} in {index}"
+        if tables[table] != "p":
+            yield from _index_against_table(session, index, method, keys[0], source)
+
+
+def _index_against_table(session, index, method, key, source):
+    """Reads the rows that have a first key without the index, and then with it."""
+    stored = session.rows(f"select quote_literal({key}), pg_typeof({key}), (t.*)::text {source} and ({key})::text is not null")
+    if not stored:
+        return
+    values = sorted({value for value, _, _ in stored})
+    type_name = stored[0][1]
+    if method == "btree":
+        # A range also finds the entries that a deleted or updated row has left behind.
+        condition = f"({key} <= {values[0]}::{type_name} or {key} > {values[0]}::{type_name})"
+    else:
+        operator = "@>" if method == "gin" else "="
+        condition = "(" + " or ".join(f"{key} {operator} {value}::{type_name}" for value in values) + ")"
+    session.require("set enable_indexscan = on; set enable_seqscan = off")
+    indexed = session.rows(f"select (t.*)::text {source} and {condition}")
+    if sorted(row for (row,) in indexed) != sorted(row for _, _, row in stored):
+        yield "index differs from its table", f"{index} gives {indexed}, but the table has {[row for _, _, row in stored]}"

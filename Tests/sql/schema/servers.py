@@ -1,0 +1,187 @@
+"""One FileStore cluster and one PostgreSQL server, which many programs use one after another."""
+
+import contextlib
+import itertools
+import os
+import select
+from pathlib import Path
+
+import postgres
+import psycopg
+import reference
+from client import Connections
+from cluster import Cluster, free_ports
+from connection import Connection, Result, decoded
+from psycopg import pq
+
+from . import steps
+
+HERE = Path(__file__).parent
+# Background work would make a program's outcome depend on time.
+NODE_SETTINGS = {"FILESTORED_BUSY_POLL": "off", "FILESTORED_CORES": "1", "FILESTORED_AUTO_ANALYZE": "off", "FILESTORED_BALANCE": "off",
+                 "FILESTORED_MEMORY": "1GiB", "FILESTORED_HISTORY_RETENTION": "10s", "FILESTORED_CHANGE_RETENTION": "10s"}
+POSTGRES_OPTIONS = "-c wal_level=logical -c autovacuum=off -c full_page_writes=off -c deadlock_timeout=20ms -c log_min_messages=fatal"
+PROGRAMS_BETWEEN_VACUUMS = 25
+
+
+class Session(Connection):
+    """A connection that runs steps. `traces` has the notices that the functions of fixtures.sql sent during the last one."""
+
+    def __init__(self, settings, dialect):
+        super().__init__(settings)
+        self.dialect = dialect
+        self.traces = []
+        self._input = b""
+        self._last_result = None
+        self.connection.notice_handler = self._note
+
+    def _note(self, notice):
+        message = notice.error_field(pq.DiagnosticField.MESSAGE_PRIMARY).decode()
+        if message.startswith("trace: "):
+            self.traces.append(message.removeprefix("trace: "))
+
+    @property
+    def has_failed(self):
+        """Whether the session is in a transaction block that an error has aborted."""
+        return self.connection.transaction_status == pq.TransactionStatus.INERROR
+
+    def run_step(self, step):
+        self.traces = []
+        return self.run(self.dialect(step), copy_data=steps.copy_data(step))
+
+    def probe(self, step):
+        """Runs a step so that its failure does not abort the transaction."""
+        if self.is_idle:
+            return self.run_step(step)
+        self.require("savepoint probe")
+        result = self.run_step(step)
+        self.require("rollback to probe; release probe" if result.state else "release probe")
+        return result
+
+    def send(self, step):
+        """Starts a step, whose result `receive` returns."""
+        self._input = steps.copy_data(step)
+        self.connection.send_query(self.dialect(step).encode())
+
+    def receive(self, seconds):
+        """Returns the result of the last statement of the step that was sent, or None if the server is silent for this long."""
+        while True:
+            while self.connection.is_busy():
+                if not select.select([self.connection.socket], [], [], seconds)[0]:
+                    return None
+                try:
+                    self.connection.consume_input()
+                except psycopg.OperationalError as error:
+                    raise ConnectionError(f"the connection was lost: {error}") from error
+            result = self.connection.get_result()
+            if result is None:
+                return self._last_result
+            if result.status == pq.ExecStatus.COPY_IN:
+                self.connection.put_copy_data(self._input)
+                self.connection.put_copy_end()
+            else:
+                self._last_result = decoded(result)
+
+    def rows(self, query):
+        return self.require(query).rows
+
+    def close(self):
+        self.connection.finish()
+
+
+class Server:
+    """`observer` is a session of `admin` that no program uses, so it sees the committed state."""
+
+    def __init__(self, settings, dialect):
+        self._settings = settings
+        self._dialect = dialect
+        self.observer = self.connect()
+        self.observer.require((HERE / "fixtures.sql").read_text())
+        self._reset_public()
+
+    def connect(self, node=1):
+        return Session(self._settings[node - 1], self._dialect)
+
+    def _reset_public(self):
+        self.observer.require("drop schema public cascade; create schema public; grant usage on schema public to public")
+
+    def clear(self):
+        """Removes everything that a program has left."""
+        observer = self.observer
+        leftovers = observer.rows(r"""
+            select format('select pg_drop_replication_slot(%L)', slot_name) from pg_replication_slots
+            union all select format('drop publication %I', pubname) from pg_publication
+            union all select format('drop schema %I cascade', nspname) from pg_namespace where nspname ~ '^s\d+$'
+            union all select 'revoke u1 from u2' where pg_has_role('u2', 'u1', 'member')
+            union all select 'delete from tester.log' where exists (select from tester.log)
+            union all select distinct format('alter default privileges revoke all on %s from u1, public', kind)
+              from pg_default_acl, unnest('{tables,sequences}'::text[]) kind""")
+        for (statement,) in leftovers:
+            observer.require(statement)
+        observer.require("drop schema if exists bank cascade")
+        self._reset_public()
+
+
+class Postgres(Server):
+    def __init__(self, add_cleanup):
+        super().__init__([reference.start(add_cleanup, options=POSTGRES_OPTIONS)], steps.for_postgres)
+        self.observer.require((HERE / "catalog.sql").read_text())
+        self._clearings = itertools.count(1)
+        self._session = self.connect()
+
+    @contextlib.contextmanager
+    def session(self):
+        """Yields a session in an empty database. The connection is reused, because a new backend must first fill its caches."""
+        self.clear()
+        if next(self._clearings) % PROGRAMS_BETWEEN_VACUUMS == 0:
+            self.observer.require("vacuum")
+        try:
+            yield self._session
+        finally:
+            self._session.run("rollback")
+            self._session.require("close all; reset role; reset all; deallocate all; discard temp; discard sequences")
+
+    def call(self, step):
+        """Runs the statement that is equivalent to a call of the row API."""
+        return self.observer.run_step(step)
+
+
+class FileStore(Server):
+    def __init__(self, add_cleanup, nodes):
+        self.nodes = list(range(1, nodes + 1))
+        self.cluster = Cluster("tester", ports=free_ports(nodes))
+        add_cleanup(self._destroy)
+        self.cluster.token = self.cluster.make_token("admin", seconds=30 * 86400)
+        self.cluster.settings = dict.fromkeys(self.nodes, NODE_SETTINGS)
+        self.cluster.start(*self.nodes)
+        self.cluster.wait_ready(*self.nodes)
+        self._http = Connections(self.cluster)
+        add_cleanup(self._http.close)
+        super().__init__([postgres.connection_string(self.cluster, node) for node in self.nodes], steps.for_filestore)
+        if nodes > 1:
+            # The first nodes in the list do not lead the database's shard.
+            leader = self.cluster.leader_of("pg_catalog.leases")
+            self.nodes.sort(key=lambda node: node == leader)
+
+    def _destroy(self):
+        # The program that has caused a trap has already reported it.
+        with contextlib.suppress(AssertionError):
+            self.cluster.destroy(keep=bool(os.environ.get("FS_KEEP")))
+
+    @contextlib.contextmanager
+    def sessions(self, count):
+        """Yields new sessions, which are spread over the nodes. The first one is on a follower."""
+        with contextlib.ExitStack() as stack:
+            yield [stack.enter_context(contextlib.closing(self.connect(node))) for node, _ in zip(itertools.cycle(self.nodes), range(count))]
+
+    def call(self, step):
+        """Makes a step's call of the row API. The state of a failure is the API's error code."""
+        method, path, body = steps.annotation(step, "api").split(" ", 2)
+        headers = {"authorization": f"Bearer {self.cluster.token}", "fs-timeout-ms": "60000"}
+        response = self._http.request(self.nodes[0], method, path, None if body == "null" else body.encode(), headers)
+        return Result(response.code, response.json["detail"] if response.code else "")
+
+    def last_words(self):
+        """Returns the lines of the nodes' logs that explain a lost connection."""
+        logs = "".join(self.cluster.log_end(node, 200) for node in self.nodes)
+        return "\n".join(line[:400] for line in logs.splitlines() if any(word in line for word in ("Fatal", "trap", "recondition")))

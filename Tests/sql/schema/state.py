@@ -1,0 +1,105 @@
+"""Reads the committed state of a server: its catalog, its rows and the output of its slot."""
+
+import re
+
+from pgoutput import Decoder
+
+SLOT = "tester"
+_SPACES = r"select oid from pg_namespace where nspname ~ '^(public|s\d+)$'"
+_RELATIONS = f"select oid from pg_class where relnamespace in ({_SPACES})"
+
+# Each query returns the name of an object, and then its properties.
+CATALOG_QUERIES = {
+    "relations": f"""
+        select oid::regclass, relkind, relowner::regrole, relispartition, pg_get_expr(relpartbound, oid), pg_get_partkeydef(oid), relrowsecurity,
+          relforcerowsecurity, relreplident, relispopulated, reloptions, relchecks, reloftype::regtype, obj_description(oid, 'pg_class')
+        from pg_class where relnamespace in ({_SPACES})""",
+    "privileges": f"""
+        select oid::regclass, array(select item::text from unnest(relacl) item order by 1) from pg_class
+        where relnamespace in ({_SPACES}) and relkind <> 'i' and relacl is not null""",
+    "columns": f"""
+        select attrelid::regclass || ' ' || attname, attnum, format_type(atttypid, atttypmod), attnotnull, attidentity, attgenerated, attislocal,
+          attinhcount, pg_get_expr(adbin, adrelid), array(select item::text from unnest(attacl) item order by 1), attstattarget, attoptions,
+          col_description(attrelid, attnum)
+        from pg_attribute left join pg_attrdef on adrelid = attrelid and adnum = attnum
+        where attrelid in ({_RELATIONS} and relkind in ('r', 'p', 'v', 'm', 'c')) and attnum > 0 and not attisdropped""",
+    "constraints": f"""
+        select conrelid::regclass || ' ' || contypid::regtype || ' ' || conname, pg_get_constraintdef(oid), convalidated, conislocal, coninhcount,
+          conparentid <> 0
+        from pg_constraint k where connamespace in ({_SPACES})
+          and not exists (select from pg_constraint p where p.oid = k.conparentid and p.conrelid = k.conrelid)""",
+    "indexes": f"""
+        select indexrelid::regclass, pg_get_indexdef(indexrelid), indisvalid, indisprimary, indisreplident, indimmediate
+        from pg_index where indrelid in ({_RELATIONS})""",
+    "parents": f"select inhrelid::regclass || ' ' || inhparent::regclass from pg_inherits where inhrelid in ({_RELATIONS})",
+    "triggers": f"""
+        select tgrelid::regclass || ' ' || tgname, pg_get_triggerdef(oid), tgenabled, tgparentid <> 0
+        from pg_trigger where not tgisinternal and tgrelid in ({_RELATIONS})""",
+    "policies": "select tablename || ' ' || policyname, permissive, roles, cmd, qual, with_check from pg_policies where schemaname !~ '^pg_temp'",
+    "views": f"select oid::regclass, pg_get_viewdef(oid) from pg_class where relnamespace in ({_SPACES}) and relkind in ('v', 'm')",
+    "sequences": """
+        select schemaname || '.' || sequencename, data_type, start_value, min_value, max_value, increment_by, cycle, last_value
+        from pg_sequences where schemaname !~ '^pg_temp'""",
+    "types": f"""
+        select t.oid::regtype, typtype, typowner::regrole, typnotnull, typdefault, typacl::text,
+          array(select enumlabel from pg_enum where enumtypid = t.oid order by enumsortorder)
+        from pg_type t where typnamespace in ({_SPACES}) and typname ~ '^y'""",
+    "routines": f"select oid::regproc, proowner::regrole, prosecdef, proacl::text from pg_proc where pronamespace in ({_SPACES})",
+    "statistics": "select stxnamespace::regnamespace || '.' || stxname, stxrelid::regclass, stxkeys::text, stxowner::regrole from pg_statistic_ext",
+    "publications": "select pubname || ' ' || schemaname || '.' || tablename, attnames, rowfilter from pg_publication_tables",
+}
+# A query is left out unless a step of the program matches its pattern, because most programs have no such objects.
+_NEEDED_AFTER = {
+    "privileges": "grant|revoke", "triggers": "trigger", "policies": "policy", "views": "view", "sequences": "serial|identity|sequence",
+    "types": "create (type|domain)", "routines": "function", "statistics": "statistics", "publications": "alter publication"}
+
+
+def catalog(session, program):
+    """Returns the rows of each part of the catalog."""
+    text = "\n".join(program)
+    return {part: session.rows(query) for part, query in CATALOG_QUERIES.items() if re.search(_NEEDED_AFTER.get(part, ""), text)}
+
+
+def stored_relations(session):
+    query = f"select oid::regclass from pg_class where relnamespace in ({_SPACES}) and relkind in ('r', 'm') and relispopulated"
+    return sorted(name for (name,) in session.rows(query))
+
+
+def contents(session, relations):
+    """Returns all rows of the relations and of the triggers' log, as pairs of a name and a text."""
+    return session.rows(" union all ".join(f"select '{name}', (t.*)::text from only {name} t" for name in [*relations, "tester.log"]))
+
+
+class Slot:
+    def __init__(self, session, plugin):
+        self._session = session
+        self._plugin = plugin
+        self._decoder = Decoder()
+        session.require(f"select pg_create_logical_replication_slot('{SLOT}', '{plugin}')")
+
+    def read(self):
+        """Returns a text for each change since the last call. A truncation has one for each table."""
+        return self._read_text() if self._plugin == "test_decoding" else self._read_messages()
+
+    def _read_text(self):
+        changes = []
+        for (line,) in self._session.rows(f"select data from pg_logical_slot_get_changes('{SLOT}', null, null)"):
+            if truncation := re.fullmatch(r"table (.*): TRUNCATE: (.*)", line):
+                changes += [f"table {name}: TRUNCATE: {truncation[2]}" for name in truncation[1].split(", ")]
+            elif line.startswith("table "):
+                changes.append(line)
+        return changes
+
+    def _read_messages(self):
+        options = "'proto_version', '1', 'publication_names', 'pub1,pub2'"
+        result = self._session.run(f"select data from pg_logical_slot_get_binary_changes('{SLOT}', null, null, {options})")
+        if result.state:
+            return [f"error {result.state}"]
+        changes = []
+        for (data,) in result.rows:
+            message = self._decoder.decode(bytes.fromhex(data[2:]))
+            if message.kind == "T":
+                changes += [f"table {name}: TRUNCATE: {message.fields[0]}" for name in message.fields[1:]]
+            elif message.kind in "IUD":
+                changes.append(f"table {message.fields[0]}: {message.kind}: {message.fields[1:]}")
+        return changes
