@@ -82,6 +82,10 @@ class Choices:
         used = self.catalog.names()
         return next(name for number in itertools.count(1) if (name := f"{prefix}{number}") not in used)
 
+    def constraint_name(self):
+        """Returns a name that another constraint occasionally has too."""
+        return f"k{self.random.randint(1, 20)}"
+
     def qualified_name(self, prefix):
         schema = f"{self.pick(self.catalog.schemas)}." if self.catalog.schemas and self.chance(0.4) else ""
         return schema + self.name(prefix)

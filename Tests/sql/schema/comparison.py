@@ -55,9 +55,6 @@ class _Run:
         try:
             for step in program:
                 self._run_step(step)
-            if not self._theirs.is_idle:
-                self._run_step("rollback")
-            self._run_step(steps.CHECK)
         except (ConnectionError, RuntimeError) as error:
             raise Found(Difference("failure", f"{error}\n{self._filestore.last_words()}", history=self._history)) from error
 
@@ -114,15 +111,15 @@ class _Run:
                 self._theirs.require(f"select tester.set_sequence('{name}', {value or 'null'})")
 
     def _compare_state(self):
-        observers = (self._filestore.observer, self._postgres.observer)
-        ours, theirs = (state.catalog(observer, self._history) for observer in observers)
+        sides = [(server.observer, state.Objects(server.observer)) for server in (self._filestore, self._postgres)]
+        ours, theirs = (state.catalog(*side, self._history) for side in sides)
         for part in theirs:
             only_ours, only_theirs = surplus(ours[part], theirs[part])
             for name in sorted({row[0] for row in only_ours + only_theirs}):
                 self._explain(f"catalog of {part}", *([row for row in rows if row[0] == name] for rows in (only_ours, only_theirs)))
-        relations = state.stored_relations(self._postgres.observer)
-        self._compare_sets("table contents", *(state.contents(observer, relations) for observer in observers))
-        for name, evidence in integrity.problems(self._filestore.observer):
+        self._compare_sets("table contents", *(state.contents(*side) for side in sides))
+        # Rows that equal PostgreSQL's need no check of their constraints.
+        for name, evidence in integrity.index_problems(*sides[0]):
             self._explain(name, evidence, ())
 
     def _compare_sets(self, aspect, ours, theirs):

@@ -45,15 +45,28 @@ class Difference:
 
     def symptom(self):
         """Returns a summary without names and values. Shrinking preserves it."""
+        if self.aspect.startswith("catalog") and self.ours and self.theirs:
+            places = [str(place) for place, values in enumerate(zip(self.ours[0], self.theirs[0])) if len(set(values)) > 1]
+            return f"{self.aspect}, property {' and '.join(places)}"
+        if self.aspect.startswith("catalog"):
+            return f"{self.aspect}, {'surplus' if self.ours else 'missing'} object"
         if self.aspect != "outcome":
             return self.aspect
         ours, theirs = (state or "success" for state in self.states)
         message = re.sub(r'"[^"]*"|\S*\d\S*', "_", self.ours.message or self.theirs.message)
         return f"{ours} instead of {theirs}: {message[:90]}"
 
+    def shows_its_kind(self):
+        """Returns whether the kind is known without shrinking the program."""
+        return self.aspect == "outcome" or self.aspect.startswith("catalog")
+
     def kind(self):
-        """Returns the name under which reports group the differences of minimal programs."""
-        last = next((step for step in reversed(self.history) if step not in (steps.CHECK, "commit")), self.step)
+        """Returns the name under which reports group differences."""
+        if self.aspect.startswith("catalog"):
+            return self.symptom()
+        if self.aspect == "outcome":
+            return f"{self.symptom()} [{steps.command(self.step)}]"
+        last = next((step for step in reversed(self.history) if steps.command(step) not in ("check", "commit", "analyze", "comment")), self.step)
         return f"{self.symptom()} [{steps.command(last)}]"
 
     def describe(self):

@@ -1,6 +1,135 @@
 """The differences from PostgreSQL that are not faults. Each is either documented, or left open by PostgreSQL itself."""
 
+import re
+
 from .differences import Remedy, Rules
 
 EXCUSES = Rules()
 rule = EXCUSES.rule
+
+# The errors that depend on a row: data exceptions, constraints, check options, policies, cardinality, and those of triggers.
+ROW_ERRORS = ("21", "22", "23", "27", "44", "P0")
+WRITE = r"^(?:/\*.*?\*/ )?(insert|update|delete|merge|copy|with|do|execute|select \S*fn\d)\b"
+
+
+def is_row_error(result):
+    return result.state is not None and (result.state.startswith(ROW_ERRORS) or "row-level security" in result.message)
+
+
+def refuses(difference, *messages):
+    """Returns whether FileStore has answered 0A000 with one of these messages."""
+    return difference.states[:1] == ("0A000",) and any(message in difference.ours.message for message in messages)
+
+
+# -- what PostgreSQL leaves open
+
+
+@rule(Remedy.NONE)
+def order_of_errors_in_rows(difference):
+    """The rows violate several rules, and the first error depends on the order of rows and checks."""
+    return bool(difference.states) and is_row_error(difference.ours) and is_row_error(difference.theirs)
+
+
+@rule(Remedy.OMIT_STEP)
+def order_of_rows_under_a_unique_key(difference):
+    """Uniqueness is checked after each row, so the outcome of an update of several rows depends on their order."""
+    if set(difference.states) != {None, "23505"} or not difference.step_has(r"\bupdate\b|^execute|fn\d"):
+        return False
+    tag = difference.ours.tag or difference.theirs.tag
+    return tag not in ("UPDATE 0", "UPDATE 1", "MERGE 1", "INSERT 0 1")
+
+
+@rule(Remedy.NONE)
+def sequence_values_of_a_failed_statement(difference):
+    """A statement computes several rows at once, so one that fails can have taken other values."""
+    return difference.aspect == "sequences after an error"
+
+
+@rule(Remedy.OMIT_PREVIOUS_STEP)
+def order_in_which_a_new_column_is_numbered(difference):
+    """A sequence numbers the existing rows in the order of the scan."""
+    return difference.aspect == "rows" and difference.step_has("^table ") and has_same_columns(difference) and bool(
+        re.search(r"add column .*(serial|identity|nextval)", difference.history[-2]))
+
+
+def has_same_columns(difference):
+    ours, theirs = ([sorted(column, key=str) for column in zip(*result.rows)] for result in (difference.ours, difference.theirs))
+    return ours == theirs
+
+
+# -- oddities of PostgreSQL
+
+
+@rule(Remedy.OMIT_STEP)
+def owner_that_does_not_change(difference):
+    """PostgreSQL checks no right if a type already has the new owner."""
+    return difference.states == ("42501", None) and difference.step_has(r"^alter (type|function) \S+ owner to")
+
+
+# -- documented behavior
+
+
+# -- features that FileStore refuses
+
+
+@rule(Remedy.OMIT_STEP)
+def temporary_and_permanent_objects(difference):
+    """A permanent object cannot depend on a temporary one (Docs/SQL/Temporary-tables.md)."""
+    return refuses(difference, "depends on a temporary one", "temporary")
+
+
+@rule(Remedy.OMIT_STEP)
+def foreign_key_between_representations(difference):
+    """The columns of a foreign key must have the same representation, which `integer` and `numeric` do not."""
+    return refuses(difference, "cannot be implemented")
+
+
+@rule(Remedy.OMIT_STEP)
+def transition_tables_with_inheritance(difference):
+    """A table with a parent or a child cannot have a row trigger with transition tables (Docs/SQL/Inheritance.md)."""
+    return refuses(difference, "transition tables")
+
+
+# -- catalogs
+
+
+@rule(Remedy.NONE)
+def default_privileges_written_out(difference):
+    """One server lists the default privileges of an object, and the other has null, which means the same."""
+    if difference.aspect == "catalog of privileges":
+        return all(re.fullmatch(r"\{(\w+)=(arwdDxt|rwU)/\1\}", privileges) for _, privileges in difference.ours + difference.theirs)
+    if difference.aspect in ("catalog of routines", "catalog of types") and difference.ours and difference.theirs:
+        written_out = [None if re.fullmatch(r"\{=([XU])/(\w+),\2=\1/\2\}", value or "") else value for value in difference.theirs[0]]
+        return list(difference.ours[0]) == written_out
+    return False
+
+
+@rule(Remedy.NONE)
+def qualified_columns_in_a_policy(difference):
+    """FileStore prints the name of the policy's table before its columns if the condition has a subquery."""
+    if difference.aspect != "catalog of policies" or not difference.ours or not difference.theirs:
+        return False
+    ours, theirs = (re.sub(r"\bt\d+\.", "", str(rows)) for rows in (difference.ours, difference.theirs))
+    return ours == theirs
+
+
+# -- slots
+
+
+@rule(Remedy.NONE)
+def materialized_view_in_a_slot(difference):
+    """PostgreSQL's test_decoding shows the first rows of a materialized view, but not those of a refresh. FileStore shows neither."""
+    return difference.aspect == "slot" and not difference.ours and all(re.match(r"table \w+\.m\d", change) for change in difference.theirs)
+
+
+@rule(Remedy.NONE)
+def rewrite_and_write_in_one_transaction(difference):
+    """The slot gets a truncation and all rows if a transaction rewrites a table and changes its rows (Docs/SQL/Replication-slots.md)."""
+    if difference.aspect != "slot" or not difference.transaction_has(r"^alter (table|type)"):
+        return False
+    reloaded = {table_of(change) for change in difference.ours if "TRUNCATE" in change}
+    return all(table_of(change) in reloaded for change in difference.ours + difference.theirs)
+
+
+def table_of(change):
+    return change.partition(": ")[0]

@@ -16,8 +16,8 @@ from .operations.registry import Purpose
 BUILDING = {Purpose.BUILD: 6, Purpose.CHANGE: 0.5, Purpose.ROWS: 3.5, Purpose.SESSION: 0.2}
 WORKING = {Purpose.BUILD: 1.5, Purpose.CHANGE: 3.5, Purpose.ROWS: 4.5, Purpose.SESSION: 1.5}
 CONTENDING = {Purpose.BUILD: 0.5, Purpose.CHANGE: 1, Purpose.ROWS: 8, Purpose.SESSION: 0.5}
-# The features that most others need in order to matter. A program has them more often than the others.
-COMMON_FEATURES = ("transactions", "foreign keys", "partitions")
+# A program has each feature with the probability 0.5, except for those that many others need, and those that exclude others.
+ODDS = {"transactions": 0.85, "foreign keys": 0.7, "partitions": 0.65, "deferral": 0.6, "policies": 0.3, "temporary": 0.25, "row API": 0.35}
 # The ledger cannot account for rows that an observer does not see. Rights belong to the comparison with PostgreSQL.
 FEATURES_OF_ONE_SESSION = {"temporary", "slots", "roles", "policies", "cursors", "prepared"}
 # The SQLSTATEs, or their classes, that depend on the rows, the rights or the session. Other errors are mostly trivial.
@@ -33,7 +33,7 @@ class Generator:
         self._connection = connection
         self._sessions = sessions
         self._random = random.Random(f"{seed} {sessions}")
-        features = {name for name in FEATURES if self._random.random() < (0.75 if name in COMMON_FEATURES else 0.5)}
+        features = {name for name in FEATURES if self._random.random() < ODDS.get(name, 0.5)}
         if "policies" in features:
             features.add("roles")
         features = features | {"one session"} if sessions == 1 else features - FEATURES_OF_ONE_SESSION | {"trail"}
@@ -66,7 +66,8 @@ class Generator:
             self._keep(f"select /*filestore from set_config('filestore.shard_by', '{choose.one('partition', 'schema')}', false)*/")
         if choose.has("roles"):
             self._keep("grant all on schema public to public")
-            if choose.chance(0.6):
+            # Default privileges do not apply to FileStore's temporary tables.
+            if choose.chance(0.7) and not choose.has("temporary"):
                 self._keep(*(f"alter default privileges grant all on {kind} to {choose.one('u1', 'public')}" for kind in ("tables", "sequences")))
             if choose.chance(0.25):
                 self._keep("set role u1")

@@ -1,19 +1,27 @@
 """Checks through SQL that the rows of a database obey its catalog. It needs no reference, and works on any release."""
 
+import contextlib
 import re
 
-_TABLES = r"""select oid from pg_class where relkind in ('r', 'p', 'm') and relispopulated
-              and relnamespace in (select oid from pg_namespace where nspname ~ '^(public|bank|s\d+)$')"""
+
+def problems(session, objects):
+    """Returns pairs of the name of a broken invariant and its evidence. `objects` is a `state.Objects`."""
+    checks = [*_constraints(session, objects), *_columns(session, objects), *_bounds(session, objects)]
+    with _without_indexes(session):
+        found = [(name, f"{rows[:3]} from: {query}") for name, query in checks if (rows := session.rows(query))]
+    return found + index_problems(session, objects)
 
 
-def problems(session):
-    """Returns pairs of the name of a broken invariant and its evidence."""
-    tables = dict(session.rows(f"select oid::regclass, relkind from pg_class where oid in ({_TABLES})"))
-    checks = [*_constraints(session, tables), *_columns(session), *_bounds(session)]
+def index_problems(session, objects):
+    with _without_indexes(session):
+        return list(_indexes(session, objects))
+
+
+@contextlib.contextmanager
+def _without_indexes(session):
     session.require("set enable_indexscan = off; set enable_result_cache = off")
     try:
-        found = [(name, f"{rows[:3]} from: {query}") for name, query in checks if (rows := session.rows(query))]
-        return found + list(_indexes(session, tables))
+        yield
     finally:
         session.require("reset all")
 
@@ -23,8 +31,9 @@ def _whole(tables, name):
     return name if tables[name] == "p" else f"only {name}"
 
 
-def _constraints(session, tables):
-    query = f"select conrelid::regclass, contype, pg_get_constraintdef(oid) from pg_constraint where convalidated and conrelid in ({_TABLES})"
+def _constraints(session, objects):
+    tables = objects.stored
+    query = f"select conrelid::regclass, contype, pg_get_constraintdef(oid) from pg_constraint where convalidated and conrelid in ({objects.relations})"
     for table, kind, definition in session.rows(f"{query} and conparentid = 0"):
         rows = _whole(tables, table)
         if kind == "c":
@@ -44,33 +53,35 @@ def _constraints(session, tables):
             yield "violated exclusion", f"with e as materialized ({entries}) select * from e x, e y where x.n < y.n and {conflict}"
 
 
-def _columns(session):
+def _columns(session, objects):
     query = f"""
         select attrelid::regclass, string_agg(case attgenerated when 's'
             then format('%I is distinct from (%s)::%s', attname, pg_get_expr(adbin, adrelid), format_type(atttypid, atttypmod))
             else format('%I::text is null', attname) end, ' or ')
         from pg_attribute left join pg_attrdef on adrelid = attrelid and adnum = attnum
-        where attrelid in ({_TABLES}) and attnum > 0 and not attisdropped and (attnotnull or attgenerated = 's') group by attrelid"""
+        where attrelid in ({objects.relations}) and attnum > 0 and not attisdropped and (attnotnull or attgenerated = 's') group by attrelid"""
     for table, condition in session.rows(query):
         yield "null or wrong generated value", f"select * from only {table} where {condition}"
 
 
-def _bounds(session):
-    query = f"select oid::regclass, pg_get_partition_constraintdef(oid) from pg_class where oid in ({_TABLES}) and relispartition and relkind = 'r'"
+def _bounds(session, objects):
+    query = f"select oid::regclass, pg_get_partition_constraintdef(oid) from pg_class where oid in ({objects.relations}) and relispartition and relkind = 'r'"
     for table, condition in session.rows(query):
         if condition:
             yield "row outside its partition", f"select * from {table} where not ({condition})"
 
 
-def _indexes(session, tables):
+def _indexes(session, objects):
+    tables = objects.stored
     query = f"""
         select indrelid::regclass, indexrelid::regclass, indisunique, indnullsnotdistinct, coalesce(pg_get_expr(indpred, indrelid), 'true'),
           (select string_agg(pg_get_indexdef(indexrelid, n, false), '|' order by n) from generate_series(1, indnkeyatts) n), amname
-        from pg_index join pg_class c on c.oid = indexrelid join pg_am am on am.oid = relam where indisvalid and indrelid in ({_TABLES})"""
+        from pg_index join pg_class c on c.oid = indexrelid join pg_am am on am.oid = relam where indisvalid and indrelid in ({objects.relations})"""
     for table, index, is_unique, nulls_are_equal, predicate, key_list, method in session.rows(query):
+        if table not in tables:
+            continue
         keys = key_list.split("|")
         source = f"from {_whole(tables, table)} t where {predicate}"
-        session.require("set enable_indexscan = off; set enable_seqscan = on")
         if is_unique == "t":
             present = "" if nulls_are_equal == "t" else "".join(f" and ({key})::text is not null" for key in keys)
             if rows := session.rows(f"select {', '.join(keys)} {source}{present} group by {', '.join(keys)} having count(*) > 1"):
@@ -94,5 +105,6 @@ def _index_against_table(session, index, method, key, source):
         condition = "(" + " or ".join(f"{key} {operator} {value}::{type_name}" for value in values) + ")"
     session.require("set enable_indexscan = on; set enable_seqscan = off")
     indexed = session.rows(f"select (t.*)::text {source} and {condition}")
+    session.require("set enable_indexscan = off; set enable_seqscan = on")
     if sorted(row for (row,) in indexed) != sorted(row for _, _, row in stored):
         yield "index differs from its table", f"{index} gives {indexed}, but the table has {[row for _, _, row in stored]}"

@@ -7,7 +7,7 @@ lock. The steps of a waiting session are queued. A check first lets all sessions
 import collections
 import time
 
-from . import integrity, ledger, steps
+from . import integrity, ledger, state, steps
 from .differences import Difference, Found
 
 # How long a step may run before the server is asked whether it waits for a lock.
@@ -20,7 +20,7 @@ INTERNAL_ERRORS = ("XX", "58", "08", "internal")
 
 def interleave(filestore, program, rules, uses):
     """Raises `Found` at the first problem that no rule explains. Returns the number of steps that have waited."""
-    count = 1 + max(int(steps.annotation(step, "session") or 0) for step in [*program, steps.CHECK])
+    count = 1 + max(int(steps.annotation(step, "session") or 0) for step in program)
     with filestore.sessions(count) as sessions:
         run = _Run(filestore, sessions, rules, uses)
         run.run(program)
@@ -54,7 +54,7 @@ class _Run:
 
     def run(self, program):
         try:
-            for step in [*program, steps.CHECK]:
+            for step in program:
                 if step != steps.CHECK or self._history[-1:] != [step]:
                     self._history.append(step)
                     self._run_step(step)
@@ -124,8 +124,9 @@ class _Run:
 
     def _check(self):
         observer = self._filestore.observer
+        objects = state.Objects(observer)
         has_cascades = any("on delete cascade" in step for step in self._history)
-        for problem in self._ledger.audit(observer, has_cascades) + integrity.problems(observer):
+        for problem in self._ledger.audit(observer, objects, has_cascades) + integrity.problems(observer, objects):
             self._explain(*problem)
         self._transcript = []
 

@@ -78,9 +78,9 @@ class Ledger:
                 self._committed += [statement for statement in pending if "bank." not in statement.text]
             pending.clear()
 
-    def audit(self, observer, has_cascades):
+    def audit(self, observer, objects, has_cascades):
         """Returns pairs of the name of a broken invariant and its evidence. No transaction may be open."""
-        trails = _read_trails(observer)
+        trails = _read_trails(observer, objects)
         before = self._trails
         self._trails = {trail[0]: trail for trail in trails}
         problems = [*_repetitions(trails), *_signatures(before, self._trails, self._committed), *_removals(before, self._trails, self._committed, has_cascades)]
@@ -95,10 +95,10 @@ def check_sum(result):
         yield "broken sum", f"{result.rows[0][0]} instead of {TOTAL}"
 
 
-def _read_trails(observer):
+def _read_trails(observer, objects):
     """Returns the trail of each row, as a list of words."""
-    query = f"select attrelid::regclass from pg_attribute join pg_class c on c.oid = attrelid where attname = '{TRAIL}' and relkind = 'r'"
-    parts = [f"select {TRAIL} from only {name}" for (name,) in observer.rows(query)]
+    query = f"select attrelid::regclass from pg_attribute where attrelid in ({objects.relations}) and attname = '{TRAIL}'"
+    parts = [f"select {TRAIL} from only {name}" for (name,) in observer.rows(query) if objects.stored.get(name) == "r"]
     return [trail.split() for (trail,) in observer.rows(" union all ".join(parts))] if parts else []
 
 

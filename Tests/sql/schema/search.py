@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import threading
 from dataclasses import dataclass, field
 
 from . import comparison, interleaving, steps
@@ -13,17 +14,8 @@ from .servers import FileStore, Postgres
 from .shrinking import shrink
 
 
-@dataclass
-class Kind:
-    """`first_program` is the number of programs that had run when the kind was found."""
-
-    example: Difference
-    first_program: int
-    seeds: list = field(default_factory=list)
-
-
-class Search(contextlib.ExitStack):
-    """Owns the servers. `kinds` has the unexplained differences by name, and `uses` the descriptions of those that each rule has explained."""
+class Testbed(contextlib.ExitStack):
+    """Owns the servers, and starts them when they are first needed. A cluster that has failed is replaced."""
 
     def __init__(self, sessions=1, nodes=1, accepts_known=True):
         super().__init__()
@@ -33,63 +25,96 @@ class Search(contextlib.ExitStack):
         self._cluster_cleanups = self.enter_context(contextlib.ExitStack())
         self._postgres = None
         self._filestore = None
-        self.programs = 0
-        self.steps = 0
-        self.waits = 0
-        self.kinds = {}
-        self.uses = collections.defaultdict(list)
 
     def generate(self, seed):
         with self._reference().session() as session:
             return Generator(session, seed, self._sessions).program()
 
-    def examine(self, label, program, shrinks=True):
-        """Runs a program and records the result. Returns the `Kind` of its unexplained difference, or None."""
-        uses = set()
-        difference = self._run(program, uses)
-        self.programs += 1
-        self.steps += len(program)
-        for rule, description in sorted(uses, key=lambda use: use[1]):
-            self.uses[rule].append(f"{label}: {description}")
-        if difference is None:
-            return None
-        # The message and the command of a false error identify its kind, so only its first occurrence is shrunk.
-        if shrinks and not (difference.aspect == "outcome" and difference.kind() in self.kinds):
-            waits = self.waits
-            difference = shrink(difference, lambda smaller: self._run(smaller, set()))
-            self.waits = waits
-        kind = self.kinds.setdefault(difference.kind(), Kind(difference, self.programs))
-        kind.seeds.append(label)
-        return kind
+    def run(self, program):
+        """Returns the program's `Outcome`."""
+        self._filestore = self._filestore or FileStore(self._cluster_cleanups.callback, self._nodes)
+        outcome = Outcome()
+        try:
+            if self._sessions == 1:
+                comparison.compare(self._filestore, self._reference(), program, self._rules, outcome.uses)
+            else:
+                outcome.waits = interleaving.interleave(self._filestore, program, self._rules, outcome.uses)
+        except Found as found:
+            outcome.difference = found.difference
+        try:
+            self._filestore.clear()
+        except (ConnectionError, RuntimeError) as error:
+            failure = Difference("failure of the cleanup", f"{error}\n{self._filestore.last_words()}", history=program)
+            outcome.difference = outcome.difference or failure
+            self._cluster_cleanups.close()
+            self._filestore = None
+        return outcome
 
     def _reference(self):
         self._postgres = self._postgres or Postgres(self.callback)
         return self._postgres
 
-    def _run(self, program, uses):
-        self._filestore = self._filestore or FileStore(self._cluster_cleanups.callback, self._nodes)
-        try:
-            if self._sessions == 1:
-                comparison.compare(self._filestore, self._reference(), program, self._rules, uses)
-            else:
-                self.waits += interleaving.interleave(self._filestore, program, self._rules, uses)
-            difference = None
-        except Found as found:
-            difference = found.difference
-        try:
-            self._filestore.clear()
-        except (ConnectionError, RuntimeError) as error:
-            difference = difference or Difference("failure of the cleanup", f"{error}\n{self._filestore.last_words()}", history=[*program, steps.CHECK])
-            self._cluster_cleanups.close()
-            self._filestore = None
-        return difference
+
+@dataclass
+class Outcome:
+    """`uses` has pairs of a rule and a description of the difference that it has explained."""
+
+    difference: Difference | None = None
+    uses: set = field(default_factory=set)
+    waits: int = 0
+
+
+@dataclass
+class Kind:
+    """`first_program` is the number of programs that had run when the kind was found."""
+
+    example: Difference
+    first_program: int
+    labels: list = field(default_factory=list)
+
+
+class Search:
+    """Collects the results of one or more testbeds, each of which has its own thread.
+
+    `kinds` has the unexplained differences by name, and `uses` the descriptions of the differences that each rule has explained.
+    """
+
+    def __init__(self, shrinks=True):
+        self.is_stopping = False
+        self.programs = 0
+        self.kinds = {}
+        self.uses = collections.defaultdict(list)
+        self._shrinks = shrinks
+        self._steps = 0
+        self._waits = 0
+        self._lock = threading.Lock()
+
+    def examine(self, testbed, label, program):
+        """Runs a program, and records the result. Returns its difference if that is the first of its kind."""
+        outcome = testbed.run([*program, steps.CHECK])
+        with self._lock:
+            self.programs += 1
+            self._steps += len(program)
+            self._waits += outcome.waits
+            number = self.programs
+            for rule, description in sorted(outcome.uses, key=lambda use: use[1]):
+                self.uses[rule].append(f"{label}: {description}")
+        difference = outcome.difference
+        if difference is None:
+            return None
+        if self._shrinks and not (difference.shows_its_kind() and difference.kind() in self.kinds):
+            difference = shrink(difference, lambda smaller: None if self.is_stopping else testbed.run(smaller).difference)
+        with self._lock:
+            kind = self.kinds.setdefault(difference.kind(), Kind(difference, number))
+            kind.labels.append(label)
+        return difference if kind.example is difference else None
 
     def summary(self):
-        lines = [f"{self.programs} programs, {self.steps} steps" + (f", {self.waits} lock waits" if self._sessions > 1 else "")]
+        lines = [f"{self.programs} programs, {self._steps} steps" + (f", {self._waits} of which have waited" if self._waits else "")]
         for title, rules in ("Excused differences", EXCUSES), ("Known differences", KNOWN):
             lines += ["", f"{title}:", *(f"{len(self.uses[rule]):7}  {rule.name}" for rule in rules if rule in self.uses)]
         lines += ["", "Unexplained differences (programs, first at program, kind, seeds):"]
-        lines += [f"{len(kind.seeds):7} {kind.first_program:7}  {name}  {kind.seeds[:5]}" for name, kind in self.kinds.items()]
+        lines += [f"{len(kind.labels):7} {kind.first_program:7}  {name}  {kind.labels[:5]}" for name, kind in self.kinds.items()]
         counts = [count for power in range(20) if (count := 100 << power) < self.programs] + [self.programs]
         curve = ", ".join(f"{sum(kind.first_program <= count for kind in self.kinds.values())} after {count}" for count in counts)
-        return "\n".join([*lines, "", f"Kinds against programs: {curve}"])
+        return "\n".join([*lines, "", f"Unexplained kinds against programs: {curve}"])

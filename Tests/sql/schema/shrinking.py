@@ -2,6 +2,8 @@
 
 import re
 
+# Kinds of steps that can usually be removed all at once.
+IDLE_STEPS = (r"/\*(check|slot)|select \*|select [a-z]+ ?,|table |fetch|move|analyze|comment|lock|vacuum", r".*\b(role|grant|revoke|owner|policy)\b", r".*publication")
 # The optional clauses of definitions, and the annotations that place a table.
 CLAUSES = re.compile(
     r" /\*filestore with .*?\*/| isolation level .*| returning \S+$| (?:not valid|match full|nulls not distinct|cascade$|concurrently|not null)"
@@ -15,12 +17,14 @@ def shrink(difference, reproduce):
     def attempt(program):
         nonlocal difference
         found = reproduce(program)
-        # The tester can add a step to a program, so an attempt must also make progress.
-        if found is None or found.symptom() != symptom or _size(found.history) >= _size(difference.history):
+        if found is None or found.symptom() != symptom:
             return False
         difference = found
         return True
 
+    for pattern in IDLE_STEPS:
+        if (kept := [step for step in difference.history[:-1] if not re.match(pattern, step)]) != difference.history[:-1]:
+            attempt([*kept, difference.step])
     # Most steps concern other objects, and can go together.
     for name in sorted(set(re.findall(r"\b(?:[tvmy]|cur|st|fn|tf)\d\b", " ".join(difference.history))), reverse=True):
         kept = [step for step in difference.history if not re.search(rf"\b{name}\b", step)]
@@ -37,10 +41,6 @@ def shrink(difference, reproduce):
                 attempt([*difference.history[:position], shorter, *difference.history[position + 1:]]) for shorter in _shorter(difference.history[position])):
             pass
     return difference
-
-
-def _size(program):
-    return sum(map(len, program))
 
 
 def _shorter(step):

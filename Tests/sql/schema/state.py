@@ -5,46 +5,44 @@ import re
 from pgoutput import Decoder
 
 SLOT = "tester"
-_SPACES = r"select oid from pg_namespace where nspname ~ '^(public|s\d+)$'"
-_RELATIONS = f"select oid from pg_class where relnamespace in ({_SPACES})"
 
-# Each query returns the name of an object, and then its properties.
+# Each query returns the name of an object, and then its properties. The placeholders are lists of OIDs, with which FileStore needs no scan.
 CATALOG_QUERIES = {
-    "relations": f"""
+    "relations": """
         select oid::regclass, relkind, relowner::regrole, relispartition, pg_get_expr(relpartbound, oid), pg_get_partkeydef(oid), relrowsecurity,
           relforcerowsecurity, relreplident, relispopulated, reloptions, relchecks, reloftype::regtype, obj_description(oid, 'pg_class')
-        from pg_class where relnamespace in ({_SPACES})""",
-    "privileges": f"""
+        from pg_class where relnamespace in ({spaces})""",
+    "privileges": """
         select oid::regclass, array(select item::text from unnest(relacl) item order by 1) from pg_class
-        where relnamespace in ({_SPACES}) and relkind <> 'i' and relacl is not null""",
-    "columns": f"""
+        where relnamespace in ({spaces}) and relkind <> 'i' and relacl is not null""",
+    "columns": """
         select attrelid::regclass || ' ' || attname, attnum, format_type(atttypid, atttypmod), attnotnull, attidentity, attgenerated, attislocal,
           attinhcount, pg_get_expr(adbin, adrelid), array(select item::text from unnest(attacl) item order by 1), attstattarget, attoptions,
           col_description(attrelid, attnum)
         from pg_attribute left join pg_attrdef on adrelid = attrelid and adnum = attnum
-        where attrelid in ({_RELATIONS} and relkind in ('r', 'p', 'v', 'm', 'c')) and attnum > 0 and not attisdropped""",
-    "constraints": f"""
+        where attrelid in ({relations}) and attnum > 0 and not attisdropped""",
+    "constraints": """
         select conrelid::regclass || ' ' || contypid::regtype || ' ' || conname, pg_get_constraintdef(oid), convalidated, conislocal, coninhcount,
           conparentid <> 0
-        from pg_constraint k where connamespace in ({_SPACES})
+        from pg_constraint k where connamespace in ({spaces})
           and not exists (select from pg_constraint p where p.oid = k.conparentid and p.conrelid = k.conrelid)""",
-    "indexes": f"""
+    "indexes": """
         select indexrelid::regclass, pg_get_indexdef(indexrelid), indisvalid, indisprimary, indisreplident, indimmediate
-        from pg_index where indrelid in ({_RELATIONS})""",
-    "parents": f"select inhrelid::regclass || ' ' || inhparent::regclass from pg_inherits where inhrelid in ({_RELATIONS})",
-    "triggers": f"""
+        from pg_index where indrelid in ({relations})""",
+    "parents": "select inhrelid::regclass || ' ' || inhparent::regclass from pg_inherits where inhrelid in ({relations}, {indexes})",
+    "triggers": """
         select tgrelid::regclass || ' ' || tgname, pg_get_triggerdef(oid), tgenabled, tgparentid <> 0
-        from pg_trigger where not tgisinternal and tgrelid in ({_RELATIONS})""",
+        from pg_trigger where not tgisinternal and tgrelid in ({relations})""",
     "policies": "select tablename || ' ' || policyname, permissive, roles, cmd, qual, with_check from pg_policies where schemaname !~ '^pg_temp'",
-    "views": f"select oid::regclass, pg_get_viewdef(oid) from pg_class where relnamespace in ({_SPACES}) and relkind in ('v', 'm')",
+    "views": "select oid::regclass, pg_get_viewdef(oid) from pg_class where relnamespace in ({spaces}) and relkind in ('v', 'm')",
     "sequences": """
         select schemaname || '.' || sequencename, data_type, start_value, min_value, max_value, increment_by, cycle, last_value
         from pg_sequences where schemaname !~ '^pg_temp'""",
-    "types": f"""
+    "types": """
         select t.oid::regtype, typtype, typowner::regrole, typnotnull, typdefault, typacl::text,
           array(select enumlabel from pg_enum where enumtypid = t.oid order by enumsortorder)
-        from pg_type t where typnamespace in ({_SPACES}) and typname ~ '^y'""",
-    "routines": f"select oid::regproc, proowner::regrole, prosecdef, proacl::text from pg_proc where pronamespace in ({_SPACES})",
+        from pg_type t where typnamespace in ({spaces}) and typname ~ '^y'""",
+    "routines": "select oid::regproc, proowner::regrole, prosecdef, proacl::text from pg_proc where pronamespace in ({spaces})",
     "statistics": "select stxnamespace::regnamespace || '.' || stxname, stxrelid::regclass, stxkeys::text, stxowner::regrole from pg_statistic_ext",
     "publications": "select pubname || ' ' || schemaname || '.' || tablename, attnames, rowfilter from pg_publication_tables",
 }
@@ -54,20 +52,30 @@ _NEEDED_AFTER = {
     "types": "create (type|domain)", "routines": "function", "statistics": "statistics", "publications": "alter publication"}
 
 
-def catalog(session, program):
+class Objects:
+    """The schemas and relations of a program. `stored` maps the names of tables and materialized views to their kinds."""
+
+    def __init__(self, session):
+        self.spaces = _oid_list(session.rows(r"select oid from pg_namespace where nspname ~ '^(public|bank|s\d+)$'"))
+        rows = session.rows(f"select oid, oid::regclass, relkind, relispopulated from pg_class where relnamespace in ({self.spaces})")
+        self.relations = _oid_list(row for row in rows if row[2] in "rpvmc")
+        self.indexes = _oid_list(row for row in rows if row[2] in "iI")
+        self.stored = {name: kind for _, name, kind, is_populated in sorted(rows, key=lambda row: row[1]) if kind in "rpm" and is_populated == "t"}
+
+
+def _oid_list(rows):
+    return ", ".join(row[0] for row in rows) or "1"
+
+
+def catalog(session, objects, program):
     """Returns the rows of each part of the catalog."""
     text = "\n".join(program)
-    return {part: session.rows(query) for part, query in CATALOG_QUERIES.items() if re.search(_NEEDED_AFTER.get(part, ""), text)}
+    return {part: session.rows(query.format_map(vars(objects))) for part, query in CATALOG_QUERIES.items() if re.search(_NEEDED_AFTER.get(part, ""), text)}
 
 
-def stored_relations(session):
-    query = f"select oid::regclass from pg_class where relnamespace in ({_SPACES}) and relkind in ('r', 'm') and relispopulated"
-    return sorted(name for (name,) in session.rows(query))
-
-
-def contents(session, relations):
-    """Returns all rows of the relations and of the triggers' log, as pairs of a name and a text."""
-    return session.rows(" union all ".join(f"select '{name}', (t.*)::text from only {name} t" for name in [*relations, "tester.log"]))
+def contents(session, objects):
+    """Returns all rows of the tables and of the triggers' log, as pairs of a name and a text."""
+    return session.rows(" union all ".join(f"select '{name}', (t.*)::text from only {name} t" for name in [*objects.stored, "tester.log"]))
 
 
 class Slot:

@@ -28,18 +28,20 @@ def foreign_key(choose, columns):
     behavior = actions(choose)
     if choose.chance(0.3):
         behavior = behavior.replace("delete set null", f"delete set null ({own[-1].name})")
-    return f"foreign key ({listed(own)}) references {target.name} ({listed(key)}){choose.maybe(' match full', 0.3)}{behavior}{deferral(choose)}"
+    # PostgreSQL would generate other names, because it also names a hidden constraint for each referenced partition.
+    return (f"constraint {choose.constraint_name()} foreign key ({listed(own)}) references {target.name} ({listed(key)})"
+            f"{choose.maybe(' match full', 0.3)}{behavior}{deferral(choose)}")
 
 
 def add(choose, table, definition):
-    name = choose.maybe(f"constraint {choose.name('k')} ")
+    name = choose.maybe(f"constraint {choose.constraint_name()} ")
     return f"alter table {choose.only(table)} add {name}{definition}"
 
 
 @operation(Purpose.BUILD, 4, "foreign keys")
 def add_foreign_key(choose):
     table = choose.relation()
-    return add(choose, table, foreign_key(choose, table.columns) + choose.maybe(" not valid", 0.3))
+    return f"alter table {choose.only(table)} add {foreign_key(choose, table.columns)}{choose.maybe(' not valid', 0.3)}"
 
 
 @operation(Purpose.BUILD, 2, "checks")
@@ -99,7 +101,7 @@ def validate_constraint(choose):
 @operation(Purpose.CHANGE, 1, "renames")
 def rename_constraint(choose):
     table, name = constraint(choose, "cfpuxt")
-    return f"alter table {choose.only(table)} rename constraint {name} to {choose.name('k')}"
+    return f"alter table {choose.only(table)} rename constraint {name} to {choose.constraint_name()}"
 
 
 @operation(Purpose.CHANGE, 1, "deferral")

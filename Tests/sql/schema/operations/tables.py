@@ -121,7 +121,7 @@ def add_column(choose):
     if choose.chance(0.15, "unique"):
         definition += " unique" + constraints.deferral(choose)
     elif choose.chance(0.2, "foreign keys"):
-        definition += f" references {choose.relation().name}{constraints.actions(choose)}{constraints.deferral(choose)}"
+        definition += f" constraint {choose.constraint_name()} references {choose.relation().name}{constraints.actions(choose)}{constraints.deferral(choose)}"
     step = alter(choose, table, f"add column {definition}")
     # The query shows at once whether a sequence has numbered the rows in another order.
     is_numbered = any(word in definition for word in ("serial", "identity", "nextval"))
