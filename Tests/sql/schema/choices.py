@@ -42,8 +42,10 @@ class Choices:
         self.savepoints = []
         # The statements that read or wrote rows successfully.
         self.history = []
-        # The name of the relation that was chosen last, and the last condition on each relation.
-        self._focus = None
+        # The names of the relation that was chosen last, and of the one in which another session holds locks.
+        self.focus = None
+        self.contested = None
+        # The last condition on each relation.
         self._conditions = {}
         self._numbers = itertools.count(1)
 
@@ -98,12 +100,14 @@ class Choices:
     def relation(self, kinds="rp", where=lambda relation: True):
         """Prefers the previous relation and its relatives, because faults need several steps that concern the same objects."""
         candidates = [relation for relation in self.catalog.of_kind(kinds) if where(relation)]
-        focus = next((relation for relation in self.catalog.relations if relation.name == self._focus), None)
-        if focus and self.chance(0.65):
+        focus = next((relation for relation in self.catalog.relations if relation.name == (self.contested or self.focus)), None)
+        if focus and self.contested and self.chance(0.5):
+            candidates = [other for other in candidates if other is focus] or candidates
+        elif focus and self.chance(0.7):
             relatives = [other for other in candidates if other.mentions(focus) or focus.mentions(other)]
             candidates = [other for other in candidates if other is focus] * max(len(relatives), 1) + relatives or candidates
         chosen = self.pick(candidates)
-        self._focus = chosen.name
+        self.focus = chosen.name
         return chosen
 
     def only(self, relation):
@@ -178,7 +182,7 @@ class Choices:
 
     def where(self, relation):
         """Returns a WHERE clause or nothing. Statements often repeat a clause, so that they meet at the same rows."""
-        if relation.name in self._conditions and self.chance(0.7 if self.has("trail") else 0.3):
+        if relation.name in self._conditions and self.chance(0.8 if self.contested else 0.25):
             return self._conditions[relation.name]
         if relation.keys() and self.chance(0.6):
             clause = " where " + " and ".join(f"{column.name} = {self.constant(column)}" for column in self.pick(relation.keys()))

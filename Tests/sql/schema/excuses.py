@@ -9,7 +9,6 @@ rule = EXCUSES.rule
 
 # The errors that depend on a row: data exceptions, constraints, check options, policies, cardinality, and those of triggers.
 ROW_ERRORS = ("21", "22", "23", "27", "44", "P0")
-WRITE = r"^(?:/\*.*?\*/ )?(insert|update|delete|merge|copy|with|do|execute|select \S*fn\d)\b"
 
 
 def is_row_error(result):
@@ -66,7 +65,38 @@ def owner_that_does_not_change(difference):
     return difference.states == ("42501", None) and difference.step_has(r"^alter (type|function) \S+ owner to")
 
 
+@rule(Remedy.OMIT_STEP)
+def generated_column_of_a_partition(difference):
+    """PostgreSQL 15 lets a partition have a default or a plain column where its parent's column is generated. Later versions refuse, as FileStore does."""
+    return difference.states in (("42611", None), ("42804", None)) and "generat" in difference.ours.message and difference.step_has("partition")
+
+
 # -- documented behavior
+
+
+@rule(Remedy.OMIT_STEP)
+def table_with_an_open_cursor(difference):
+    """A table can be altered, truncated and dropped while a cursor reads it (Docs/SQL.md)."""
+    return difference.states[1:] == ("55006",) and "active queries" in difference.theirs.message
+
+
+@rule(Remedy.OMIT_STEP)
+def table_with_pending_checks(difference):
+    """A table can be altered, truncated and dropped while checks of its constraints are pending, which are not triggers (Docs/SQL.md)."""
+    is_pending = difference.states[1:] == ("55006",) and "pending trigger events" in difference.theirs.message
+    return is_pending and difference.history_has(r"(key|unique|exclude|references|alter constraint) .*deferrable")
+
+
+@rule(Remedy.OMIT_STEP)
+def new_enum_label(difference):
+    """A label can be used in the transaction that has added it (Docs/SQL.md)."""
+    return difference.states[1:] == ("55P04",)
+
+
+@rule(Remedy.OMIT_STEP)
+def exclusion_at_the_end_of_the_statement(difference):
+    """An exclusion constraint is checked after the statement, and not after each row (Docs/SQL/Ranges.md)."""
+    return difference.states == (None, "23P01") and difference.step_has(r"\bupdate\b") and difference.ours.tag != "UPDATE 1"
 
 
 # -- features that FileStore refuses
@@ -90,6 +120,18 @@ def transition_tables_with_inheritance(difference):
     return refuses(difference, "transition tables")
 
 
+@rule(Remedy.OMIT_STEP)
+def view_of_itself(difference):
+    """A view cannot refer to itself (Docs/SQL/Views.md)."""
+    return refuses(difference, "refers to itself")
+
+
+@rule(Remedy.OMIT_STEP)
+def change_under_a_standard_body(difference):
+    """Some changes of a table are refused while a function with BEGIN ATOMIC writes to it (Docs/SQL/Functions.md)."""
+    return refuses(difference, "unquoted body")
+
+
 # -- catalogs
 
 
@@ -111,6 +153,12 @@ def qualified_columns_in_a_policy(difference):
         return False
     ours, theirs = (re.sub(r"\bt\d+\.", "", str(rows)) for rows in (difference.ours, difference.theirs))
     return ours == theirs
+
+
+@rule(Remedy.NONE)
+def function_of_a_temporary_table(difference):
+    """A function that depends on a temporary table is temporary itself (Docs/SQL/Temporary-tables.md)."""
+    return difference.aspect == "catalog of routines" and not difference.ours and difference.history_has("create temp") and difference.history_has("begin atomic")
 
 
 # -- slots

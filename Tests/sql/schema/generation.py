@@ -12,9 +12,8 @@ from .choices import FEATURES, Choices, Inapplicable
 from .operations import OPERATIONS, hierarchies, objects, row_api, tables, writes
 from .operations.registry import Purpose
 
-# The weights of the purposes while a schema is built, afterwards, and in concurrent transactions.
-BUILDING = {Purpose.BUILD: 6, Purpose.CHANGE: 0.5, Purpose.ROWS: 3.5, Purpose.SESSION: 0.2}
-WORKING = {Purpose.BUILD: 1.5, Purpose.CHANGE: 3.5, Purpose.ROWS: 4.5, Purpose.SESSION: 1.5}
+# The weights of the purposes in one session, and in concurrent transactions.
+WORKING = {Purpose.BUILD: 1.2, Purpose.CHANGE: 3.5, Purpose.ROWS: 5, Purpose.SESSION: 1}
 CONTENDING = {Purpose.BUILD: 0.5, Purpose.CHANGE: 1, Purpose.ROWS: 8, Purpose.SESSION: 0.5}
 # A program has each feature with the probability 0.5, except for those that many others need, and those that exclude others.
 ODDS = {"transactions": 0.85, "foreign keys": 0.7, "partitions": 0.65, "deferral": 0.6, "policies": 0.3, "temporary": 0.25, "row API": 0.35}
@@ -23,7 +22,6 @@ FEATURES_OF_ONE_SESSION = {"temporary", "slots", "roles", "policies", "cursors",
 # The SQLSTATEs, or their classes, that depend on the rows, the rights or the session. Other errors are mostly trivial.
 NOTABLE_ERRORS = ("23", "44", "2B", "55", "42501", "P0")
 TRANSACTION_CONTROL = ("begin", "commit", "rollback", "savepoint", "release")
-ATTEMPTS_MAX = 40
 
 
 class Generator:
@@ -45,9 +43,9 @@ class Generator:
         self._program = []
 
     def program(self):
-        length = self._random.randint(30, 60)
         self._prepare_database()
-        self._build_schema(len(self._program) + length // 3)
+        self._build_schema()
+        length = len(self._program) + self._random.randint(30, 60)
         if self._sessions == 1:
             self._work(length)
         else:
@@ -72,7 +70,7 @@ class Generator:
             if choose.chance(0.25):
                 self._keep("set role u1")
 
-    def _build_schema(self, length):
+    def _build_schema(self):
         choose = self._choose
         for feature, make in ("domains", objects.create_domain), ("enums", objects.create_enum), ("composites", objects.create_composite):
             if choose.chance(0.6, feature):
@@ -84,15 +82,16 @@ class Generator:
                     break
             if choose.chance(0.6, "partitions"):
                 self._add(lambda: hierarchies.create_partition, tolerance=0)
-            for _ in range(choose.one(1, 2)):
-                self._add(lambda: writes.insert, tolerance=0)
-        length = max(length, len(self._program) + 5)
-        while len(self._program) < length and self._add(lambda: self._draw(BUILDING)):
-            pass
+            self._add(lambda: writes.insert, tolerance=0)
+        builders = [one for one in self._weights if one.purpose is Purpose.BUILD and one.features]
+        for builder in self._random.sample(builders, len(builders)):
+            if choose.chance(self._weights[builder] / 5):
+                self._add(lambda: builder.make, tolerance=0, attempts=5)
+        for _ in range(3):
+            self._add(lambda: writes.insert, tolerance=0)
 
     def _work(self, length):
         choose = self._choose
-        length = max(length, len(self._program) + 20)
         while len(self._program) < length:
             if choose.chance(0.35, "transactions"):
                 self._transaction(WORKING, self._random.randint(2, 9))
@@ -109,38 +108,45 @@ class Generator:
         self._keep(f"begin{level}")
         if first:
             self._add(first)
+            choose.contested = choose.contested or choose.focus
         elif choose.chance(0.2, "deferral"):
             self._keep("set constraints all deferred")
         for _ in range(length):
+            if self._connection.has_failed:
+                break
             is_undone = choose.chance(0.2, "savepoints")
             if is_undone:
                 self._keep("savepoint undone")
             self._add(lambda: self._draw(mix))
-            if self._connection.has_failed:
-                break
             if is_undone and "undone" in choose.savepoints:
                 self._keep("rollback to undone")
         self._keep("rollback" if choose.chance(0.12) else "commit")
 
     def _contend(self, length):
         """Adds rounds, in each of which the sessions run one transaction each. PostgreSQL runs these one after another."""
-        choose = self._choose
         self._program += ledger.SETUP + [steps.CHECK]
-        length = max(length, len(self._program) + 30)
+        length += len(ledger.SETUP)
         while len(self._program) < length:
-            scripts = []
-            for session in range(1, self._sessions + 1):
-                start = len(self._program)
-                if session == 1 or choose.chance(0.4):
-                    self._transaction(CONTENDING, choose.one(0, 0, 1, 2), lambda: choose.one(writes.lock_rows, writes.update, self._draw(CONTENDING)))
-                else:
-                    self._add(lambda: choose.one(writes.update, writes.delete, self._draw(CONTENDING), self._draw(WORKING)))
-                script = self._program[start:]
-                del self._program[start:]
-                if choose.chance(0.25):
-                    script.insert(self._random.randint(0, len(script)), ledger.bank_step(choose))
-                scripts.append([step if steps.annotation(step, "api") else f"/*session {session}*/ {step}" for step in script])
+            scripts = [self._script(session) for session in range(1, self._sessions + 1)]
             self._program += self._interleave(scripts) + [steps.CHECK]
+
+    def _script(self, session):
+        """Returns a session's steps in one round. The first session takes locks, and the others tend to need the same rows."""
+        choose = self._choose
+        start = len(self._program)
+        length = choose.one(0, 0, 1, 2)
+        if session == 1:
+            choose.contested = None
+            self._transaction(CONTENDING, length, lambda: choose.one(writes.lock_rows, writes.update, self._draw(CONTENDING)))
+        elif choose.chance(0.3):
+            self._transaction(CONTENDING, length, lambda: self._draw(CONTENDING))
+        else:
+            self._add(lambda: choose.one(writes.update, writes.delete, self._draw(CONTENDING), self._draw(WORKING)))
+        script = self._program[start:]
+        del self._program[start:]
+        if choose.chance(0.2):
+            script.insert(self._random.randint(0, len(script)), ledger.bank_step(choose))
+        return [step if steps.annotation(step, "api") else f"/*session {session}*/ {step}" for step in script]
 
     def _interleave(self, scripts):
         """Merges the scripts. Transactions tend to end late, and only after a change of an unrelated table."""
@@ -148,7 +154,7 @@ class Generator:
         is_disturbed = False
         while scripts := [script for script in scripts if script]:
             is_end = [script[0].endswith(("commit", "rollback")) for script in scripts]
-            weights = [(0.03 if ends else 1) * (4 if place == 0 else 1) for place, ends in enumerate(is_end)]
+            weights = [(0.03 if ends else 1) * (10 if place == 0 else 1) for place, ends in enumerate(is_end)]
             (place,) = self._random.choices(range(len(scripts)), weights)
             if is_end[place] and not is_disturbed and self._choose.chance(0.8):
                 merged.append(f"/*session 0*/ {ledger.unrelated_change(self._choose)}")
@@ -163,9 +169,9 @@ class Generator:
         candidates = [one for one in self._weights if one.purpose is purpose]
         return self._random.choices(candidates, [self._weights[one] for one in candidates])[0].make
 
-    def _add(self, draw, tolerance=None):
+    def _add(self, draw, tolerance=None, attempts=30):
         """Tries the operations that `draw` returns until a step is kept. Returns false if none was."""
-        for _ in range(ATTEMPTS_MAX):
+        for _ in range(attempts):
             try:
                 made = draw()(self._choose)
             except Inapplicable:
@@ -189,7 +195,7 @@ class Generator:
         result = self._connection.probe(step)
         if result.state is None:
             is_write = result.tag.startswith(("INSERT", "UPDATE", "DELETE", "MERGE", "COPY"))
-            if is_write and result.tag.endswith(" 0") and not choose.chance(0.2):
+            if (is_write or " for " in step and step.startswith("select")) and result.tag.endswith(" 0") and not choose.chance(0.15):
                 return False
             self._program.append(step)
             if is_write or step.startswith("select"):

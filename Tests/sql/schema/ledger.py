@@ -72,7 +72,7 @@ class Ledger:
             next(statement for statement in reversed(pending) if statement.text == savepoint).text = "released"
         elif result.state is None:
             count = re.fullmatch(r"(?:INSERT 0|UPDATE|DELETE|MERGE|COPY) (\d+)", result.tag)
-            pending.append(Statement(text, int(count[1]) if count else None))
+            pending.append(Statement(text + (steps.annotation(step, "data") or ""), int(count[1]) if count else None))
         if is_idle:
             if result.state is None and result.tag != "ROLLBACK":
                 self._committed += [statement for statement in pending if "bank." not in statement.text]
