@@ -18,12 +18,15 @@ class Result:
     types: tuple = ()
     rows: tuple = ()
     position: bytes | None = field(default=None, compare=False)
+    # The routines and internal statements in which an error has occurred.
+    context: str = field(default="", compare=False)
 
 
 def failure(result):
     fields = (pq.DiagnosticField.SQLSTATE, pq.DiagnosticField.MESSAGE_PRIMARY)
     texts = (result.error_field(code).decode() for code in fields)
-    return Result(*texts, position=result.error_field(pq.DiagnosticField.STATEMENT_POSITION))
+    context = b"\n".join(result.error_field(code) or b"" for code in (pq.DiagnosticField.INTERNAL_QUERY, pq.DiagnosticField.CONTEXT))
+    return Result(*texts, position=result.error_field(pq.DiagnosticField.STATEMENT_POSITION), context=context.decode(errors="replace"))
 
 
 def decoded(result, binary=False):
@@ -59,6 +62,8 @@ class Connection:
 
     def run(self, statement, binary=False, copy_data=b"", parameters=()):
         """Runs a statement. Values are text, or hexadecimal digits with `binary`; NULL is None."""
+        if self.connection.status != pq.ConnStatus.OK:
+            raise ConnectionError(f"the connection was lost before: {statement}")
         text = statement.encode()
         if binary or parameters:
             encoded = [None if value is None else str(value).encode() for value in parameters]

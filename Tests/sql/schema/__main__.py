@@ -65,8 +65,8 @@ def main():
         concurrent.futures.wait(workers, return_when=concurrent.futures.FIRST_EXCEPTION)
         search.is_stopping = True
     if options.explained:
-        for rule, descriptions in search.uses.items():
-            print(f"\n== {rule.name}: {rule.reason}", *descriptions, sep="\n")
+        for rule, uses in search.uses.items():
+            print(f"\n== {rule.name}: {rule.reason}", *(f"{label}: {description}" for label, description in uses), sep="\n")
     if not options.print:
         print(f"\n{search.summary()}")
     for worker in workers:

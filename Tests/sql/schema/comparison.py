@@ -79,7 +79,7 @@ class _Run:
     def _compare_statement(self, step):
         ours = self._ours.run_step(step)
         theirs = self._theirs.run_step(step)
-        self._has_failed_since_alignment |= theirs.state is not None
+        self._has_failed_since_alignment |= theirs.state is not None or "exception when" in step
         if ours.state != theirs.state:
             self._explain("outcome", ours, theirs)
         elif ours.state is None:

@@ -9,6 +9,7 @@ rule = EXCUSES.rule
 
 # The errors that depend on a row: data exceptions, constraints, check options, policies, cardinality, and those of triggers.
 ROW_ERRORS = ("21", "22", "23", "27", "44", "P0")
+DEFINITION_ERRORS = ("0A", "2B", "3F", "42", "55000")
 
 
 def is_row_error(result):
@@ -27,6 +28,33 @@ def refuses(difference, *messages):
 def order_of_errors_in_rows(difference):
     """The rows violate several rules, and the first error depends on the order of rows and checks."""
     return bool(difference.states) and is_row_error(difference.ours) and is_row_error(difference.theirs)
+
+
+@rule(Remedy.OMIT_STEP)
+def time_at_which_an_arbiter_is_rejected(difference):
+    """PostgreSQL computes the constants before it looks for an arbiter, and rejects a deferrable one only when a row reaches it."""
+    if difference.states[:1] == ("55000",) and "deferrable constraints as arbiters" in difference.ours.message:
+        return not difference.step_has("^prepare")
+    return difference.states[:1] == ("42P10",) and "ON CONFLICT" in difference.ours.message and is_row_error(difference.theirs)
+
+
+@rule(Remedy.NONE)
+def order_of_errors_in_a_definition(difference):
+    """A schema change violates several rules, and the servers check them in different orders."""
+    is_invalid = [bool(state) and state.startswith(DEFINITION_ERRORS + ROW_ERRORS) for state in difference.states]
+    return is_invalid == [True, True] and difference.step_has("^(create|alter|drop|truncate|refresh) ")
+
+
+@rule(Remedy.NONE)
+def order_of_errors_in_copy(difference):
+    """A role lacks the privilege for COPY, and could not use COPY anyway because of a policy."""
+    return difference.states == ("0A000", "42501") and refuses(difference, "COPY FROM under row-level security")
+
+
+@rule(Remedy.NONE)
+def calls_before_a_handled_error(difference):
+    """A statement computes several rows at once, so one that fails can have called other functions."""
+    return difference.aspect == "traces" and difference.step_has("exception when")
 
 
 @rule(Remedy.OMIT_STEP)
@@ -71,6 +99,12 @@ def generated_column_of_a_partition(difference):
     return difference.states in (("42611", None), ("42804", None)) and "generat" in difference.ours.message and difference.step_has("partition")
 
 
+@rule(Remedy.NONE)
+def type_of_a_copied_identity(difference):
+    """LIKE INCLUDING IDENTITY gives the new sequence the type `bigint` in PostgreSQL 15, and the column's type in FileStore."""
+    return difference.symptom() == "catalog of sequences, property 1" and difference.history_has(r"like .*including (identity|all)")
+
+
 # -- documented behavior
 
 
@@ -97,6 +131,24 @@ def new_enum_label(difference):
 def exclusion_at_the_end_of_the_statement(difference):
     """An exclusion constraint is checked after the statement, and not after each row (Docs/SQL/Ranges.md)."""
     return difference.states == (None, "23P01") and difference.step_has(r"\bupdate\b") and difference.ours.tag != "UPDATE 1"
+
+
+@rule(Remedy.OMIT_STEP)
+def privileges_for_the_check_of_a_foreign_key(difference):
+    """The check of a foreign key needs no privilege, whereas PostgreSQL runs it as a query of the table's owner (Docs/SQL.md)."""
+    return difference.states[1:] == ("42501",) and "FOR KEY SHARE OF x" in difference.theirs.context
+
+
+@rule(Remedy.OMIT_STEP)
+def invalid_foreign_key_under_a_new_primary_key(difference):
+    """An update of a row's primary key checks its NOT VALID foreign keys, even if their columns are unchanged (Docs/SQL.md)."""
+    if difference.states[:1] != ("23503",) or "insert or update" not in difference.ours.message or not difference.transaction_has(r"\bupdate\b|^execute|fn\d"):
+        return False
+    return difference.history_has(rf"{violated_constraint(difference)} foreign key .* not valid") and difference.history_has(r"primary key")
+
+
+def violated_constraint(difference):
+    return re.search(r'constraint "(\w+)"', difference.ours.message)[1]
 
 
 # -- features that FileStore refuses
@@ -132,6 +184,12 @@ def change_under_a_standard_body(difference):
     return refuses(difference, "unquoted body")
 
 
+@rule(Remedy.OMIT_STEP)
+def attribute_of_a_type_in_use(difference):
+    """The attributes of a composite type cannot change while an index or a stored expression depends on them (Docs/SQL/Types.md)."""
+    return refuses(difference, "depends on its fields")
+
+
 # -- catalogs
 
 
@@ -147,11 +205,13 @@ def default_privileges_written_out(difference):
 
 
 @rule(Remedy.NONE)
-def qualified_columns_in_a_policy(difference):
-    """FileStore prints the name of the policy's table before its columns if the condition has a subquery."""
-    if difference.aspect != "catalog of policies" or not difference.ours or not difference.theirs:
+def printed_form_of_an_expression(difference):
+    """FileStore omits the cast from a domain to its base type, and qualifies the columns of a policy that has a subquery."""
+    if not difference.aspect.startswith("catalog") or not difference.ours or not difference.theirs:
         return False
-    ours, theirs = (re.sub(r"\bt\d+\.", "", str(rows)) for rows in (difference.ours, difference.theirs))
+    ours, theirs = (re.sub(r"\b[tv]\d+\.|[()]", "", str(rows)) for rows in (difference.ours, difference.theirs))
+    if difference.history_has("create domain"):
+        ours, theirs = (re.sub(r"::(character varying|[\w.]+)(\[])?", "", text) for text in (ours, theirs))
     return ours == theirs
 
 
@@ -177,6 +237,26 @@ def rewrite_and_write_in_one_transaction(difference):
         return False
     reloaded = {table_of(change) for change in difference.ours if "TRUNCATE" in change}
     return all(table_of(change) in reloaded for change in difference.ours + difference.theirs)
+
+
+@rule(Remedy.NONE)
+def writes_before_a_table_is_published(difference):
+    """The earlier writes of a transaction that publishes a table, or attaches it to a published one, can be sent too (Docs/SQL/Publications.md)."""
+    return difference.aspect == "slot" and len(difference.transaction) > 1 and difference.transaction_has("^alter publication|attach partition|set schema")
+
+
+@rule(Remedy.NONE)
+def changes_of_a_dropped_table(difference):
+    """A slot returns none of the changes of a table that the same transaction drops (Docs/SQL/Replication-slots.md)."""
+    return difference.aspect == "slot" and not difference.ours and difference.transaction_has("^drop (table|schema|owned|type)")
+
+
+@rule(Remedy.NONE)
+def truncation_of_a_partitioned_table(difference):
+    """The truncation of a partitioned table names only its leaves (Docs/SQL/Output-plugins.md)."""
+    if difference.aspect != "slot" or difference.ours or not difference.history_has("slot test_decoding") or not difference.history_has("partition by"):
+        return False
+    return all("TRUNCATE" in change for change in difference.theirs)
 
 
 def table_of(change):

@@ -39,7 +39,7 @@ class Generator:
         self._choose.catalog = Catalog(connection)
         # Each program also favors some operations, so that it repeats them.
         self._weights = {one: one.weight * self._random.choice((0.3, 1, 1, 3)) for one in OPERATIONS if features.issuperset(one.features)}
-        self._tolerance = self._random.choice((0.1, 0.25, 0.5))
+        self._tolerance = self._random.choice((0.15, 0.3, 0.6))
         self._program = []
 
     def program(self):
@@ -65,7 +65,7 @@ class Generator:
         if choose.has("roles"):
             self._keep("grant all on schema public to public")
             # Default privileges do not apply to FileStore's temporary tables.
-            if choose.chance(0.7) and not choose.has("temporary"):
+            if choose.chance(0.5) and not choose.has("temporary"):
                 self._keep(*(f"alter default privileges grant all on {kind} to {choose.one('u1', 'public')}" for kind in ("tables", "sequences")))
             if choose.chance(0.25):
                 self._keep("set role u1")
@@ -93,7 +93,7 @@ class Generator:
     def _work(self, length):
         choose = self._choose
         while len(self._program) < length:
-            if choose.chance(0.35, "transactions"):
+            if choose.chance(0.45, "transactions"):
                 self._transaction(WORKING, self._random.randint(2, 9))
             elif not self._add(lambda: self._draw(WORKING)):
                 break
@@ -109,18 +109,32 @@ class Generator:
         if first:
             self._add(first)
             choose.contested = choose.contested or choose.focus
-        elif choose.chance(0.2, "deferral"):
+        elif choose.chance(0.3, "deferral"):
             self._keep("set constraints all deferred")
         for _ in range(length):
             if self._connection.has_failed:
                 break
-            is_undone = choose.chance(0.2, "savepoints")
-            if is_undone:
-                self._keep("savepoint undone")
-            self._add(lambda: self._draw(mix))
-            if is_undone and "undone" in choose.savepoints:
-                self._keep("rollback to undone")
+            if choose.chance(0.08, "roles"):
+                self._keep(f"set local role {choose.role()}")
+            if choose.chance(0.25, "savepoints"):
+                self._add_undone(mix)
+            else:
+                self._add(lambda: self._draw(mix))
         self._keep("rollback" if choose.chance(0.12) else "commit")
+
+    def _add_undone(self, mix):
+        """Adds steps that a rollback to a savepoint undoes. Sometimes it tries them again, as an application would."""
+        self._keep("savepoint undone")
+        start = len(self._program)
+        self._add(lambda: self._draw(mix))
+        undone = self._program[start:]
+        while "undone" in self._choose.savepoints:
+            self._keep("rollback to undone")
+            if not self._choose.chance(0.4, "one session"):
+                return
+            self._keep(*undone)
+            if self._choose.chance(0.5):
+                return
 
     def _contend(self, length):
         """Adds rounds, in each of which the sessions run one transaction each. PostgreSQL runs these one after another."""
@@ -203,7 +217,7 @@ class Generator:
             else:
                 choose.catalog = Catalog(self._connection)
             return True
-        if not choose.chance(tolerance if result.state.startswith(NOTABLE_ERRORS) else tolerance / 2):
+        if not choose.chance(tolerance if result.state.startswith(NOTABLE_ERRORS) else tolerance / 3):
             return False
         if not choose.in_transaction:
             self._program.append(step)

@@ -55,3 +55,24 @@ def copy_reports_a_missing_privilege_as_a_conflict(difference):
 def prepare_checks_the_arbiter(difference):
     """PREPARE reports an unusable target of ON CONFLICT, which PostgreSQL reports only at EXECUTE."""
     return difference.states in (("55000", None), ("42P10", None)) and difference.step_has("^prepare .* on conflict")
+
+
+@rule(Remedy.NONE)
+def arbiter_without_an_index(difference):
+    """ON CONFLICT ON CONSTRAINT says that a check or a foreign key does not exist, instead of that it has no index."""
+    return difference.states == ("42704", "42809") and difference.step_has("on conflict on constraint")
+
+
+@rule(Remedy.END)
+def generated_name_of_a_domain_check(difference):
+    """PostgreSQL avoids the names of all constraints in the schema, and FileStore only those of the domain."""
+    is_name_missing = difference.states[:1] == ("42704",) and difference.step_has("^alter domain")
+    return (is_name_missing or difference.aspect == "catalog of constraints" and re.search(r" y\d+_check", str([difference.ours, difference.theirs]))
+            ) and difference.history_has(r"alter type \S+ (rename to|set schema)")
+
+
+@rule(Remedy.END)
+def key_of_a_new_partition_is_merged(difference):
+    """A unique constraint in CREATE TABLE PARTITION OF is left out if the parent has a key on the same columns."""
+    return difference.symptom() == "catalog of relations, missing object" and "_key" in difference.theirs[0][0] and difference.history_has(
+        r"partition of \S+ \(\w+ unique")

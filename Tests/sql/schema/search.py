@@ -21,7 +21,7 @@ class Testbed(contextlib.ExitStack):
         super().__init__()
         self._sessions = sessions
         self._nodes = nodes
-        self._rules = EXCUSES + KNOWN if accepts_known else EXCUSES
+        self._rules = KNOWN + EXCUSES if accepts_known else EXCUSES
         self._cluster_cleanups = self.enter_context(contextlib.ExitStack())
         self._postgres = None
         self._filestore = None
@@ -76,7 +76,7 @@ class Kind:
 class Search:
     """Collects the results of one or more testbeds, each of which has its own thread.
 
-    `kinds` has the unexplained differences by name, and `uses` the descriptions of the differences that each rule has explained.
+    `kinds` has the unexplained differences by name, and `uses` the label and the description of each one that a rule has explained.
     """
 
     def __init__(self, shrinks=True):
@@ -98,7 +98,7 @@ class Search:
             self._waits += outcome.waits
             number = self.programs
             for rule, description in sorted(outcome.uses, key=lambda use: use[1]):
-                self.uses[rule].append(f"{label}: {description}")
+                self.uses[rule].append((label, description))
         difference = outcome.difference
         if difference is None:
             return None
@@ -112,7 +112,8 @@ class Search:
     def summary(self):
         lines = [f"{self.programs} programs, {self._steps} steps" + (f", {self._waits} of which have waited" if self._waits else "")]
         for title, rules in ("Excused differences", EXCUSES), ("Known differences", KNOWN):
-            lines += ["", f"{title}:", *(f"{len(self.uses[rule]):7}  {rule.name}" for rule in rules if rule in self.uses)]
+            lines += ["", f"{title} (uses, rule, seeds):"]
+            lines += [f"{len(uses):7}  {rule.name}  {[label for label, _ in uses[:3]]}" for rule in rules if (uses := self.uses.get(rule))]
         lines += ["", "Unexplained differences (programs, first at program, kind, seeds):"]
         lines += [f"{len(kind.labels):7} {kind.first_program:7}  {name}  {kind.labels[:5]}" for name, kind in self.kinds.items()]
         counts = [count for power in range(20) if (count := 100 << power) < self.programs] + [self.programs]

@@ -5,7 +5,7 @@ from ..choices import Inapplicable, listed
 from .registry import Purpose, operation
 
 
-def deferral(choose, probability=0.6):
+def deferral(choose, probability=0.7):
     return choose.maybe(choose.one(" deferrable", " deferrable initially deferred", " deferrable initially deferred"), probability, "deferral")
 
 
@@ -30,7 +30,7 @@ def foreign_key(choose, columns):
         behavior = behavior.replace("delete set null", f"delete set null ({own[-1].name})")
     # PostgreSQL would generate other names, because it also names a hidden constraint for each referenced partition.
     return (f"constraint {choose.constraint_name()} foreign key ({listed(own)}) references {target.name} ({listed(key)})"
-            f"{choose.maybe(' match full', 0.3)}{behavior}{deferral(choose)}")
+            f"{choose.maybe(' match full', 0.5)}{behavior}{deferral(choose)}")
 
 
 def add(choose, table, definition):

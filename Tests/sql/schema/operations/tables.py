@@ -70,7 +70,7 @@ def create_table(choose):
     if choose.has("trail"):
         parts.append(f"{TRAIL} text")
     if choose.chance(0.7):
-        key = columns[:choose.one(1, 1, 1, 2)]
+        key = columns[:choose.one(1, 1, 2)]
         key += [column for column in needed if column not in key]
         parts.append(f"primary key ({listed(key)}){constraints.deferral(choose, 0.1)}")
     if choose.chance(0.35, "unique"):
