@@ -46,9 +46,9 @@ def order_of_errors_in_a_definition(difference):
 
 
 @rule(Remedy.NONE)
-def order_of_errors_in_copy(difference):
-    """A role lacks the privilege for COPY, and could not use COPY anyway because of a policy."""
-    return difference.states == ("0A000", "42501") and refuses(difference, "COPY FROM under row-level security")
+def order_of_a_missing_privilege_and_another_error(difference):
+    """The statement would fail for another reason even with the privilege."""
+    return "42501" in difference.states and all(state and state.startswith(DEFINITION_ERRORS) for state in difference.states)
 
 
 @rule(Remedy.NONE)
@@ -79,6 +79,15 @@ def order_in_which_a_new_column_is_numbered(difference):
         re.search(r"add column .*(serial|identity|nextval)", difference.history[-2]))
 
 
+@rule(Remedy.END)
+def order_in_which_a_statement_numbers_rows(difference):
+    """MERGE, UPDATE and the actions of foreign keys take the values of a sequence in the order of their plan."""
+    if difference.aspect not in ("rows", "traces", "slot", "table contents") or not difference.history_has("serial|identity|nextval"):
+        return False
+    ours, theirs = (sorted(re.findall(r"\w+", str(getattr(side, "rows", side)))) for side in (difference.ours, difference.theirs))
+    return ours == theirs and difference.history_has("^merge|= default|(update|delete) set default")
+
+
 def has_same_columns(difference):
     ours, theirs = ([sorted(column, key=str) for column in zip(*result.rows)] for result in (difference.ours, difference.theirs))
     return ours == theirs
@@ -103,6 +112,12 @@ def generated_column_of_a_partition(difference):
 def type_of_a_copied_identity(difference):
     """LIKE INCLUDING IDENTITY gives the new sequence the type `bigint` in PostgreSQL 15, and the column's type in FileStore."""
     return difference.symptom() == "catalog of sequences, property 1" and difference.history_has(r"like .*including (identity|all)")
+
+
+@rule(Remedy.END)
+def internal_error_in_postgresql(difference):
+    """There is nothing to compare with."""
+    return difference.states[1:] == ("XX000",) and difference.ours.state != "XX000"
 
 
 # -- documented behavior
@@ -151,6 +166,21 @@ def violated_constraint(difference):
     return re.search(r'constraint "(\w+)"', difference.ours.message)[1]
 
 
+@rule(Remedy.OMIT_STEP)
+def partition_without_a_replica_identity(difference):
+    """A statement on the parent fails only when it changes a row of that partition (Docs/SQL/Publications.md)."""
+    if difference.states[1:] not in (("55000",), ("42P10",)) or not difference.history_has("partition by"):
+        return False
+    table = re.match(r'cannot (?:update|delete from) table "(\w+)"', difference.theirs.message)
+    return bool(table) and not difference.step_has(rf"(update|delete from|into) (only )?(\w+\.)?{table[1]}\b")
+
+
+@rule(Remedy.NONE)
+def cursor_across_a_change_of_a_type(difference):
+    """A cursor computes its remaining rows before a schema change (Docs/SQL.md), so they have the old attributes and labels."""
+    return difference.aspect == "rows" and difference.step_has("^fetch") and difference.history_has("^alter type .* (attribute|rename value)")
+
+
 # -- features that FileStore refuses
 
 
@@ -188,6 +218,12 @@ def change_under_a_standard_body(difference):
 def attribute_of_a_type_in_use(difference):
     """The attributes of a composite type cannot change while an index or a stored expression depends on them (Docs/SQL/Types.md)."""
     return refuses(difference, "depends on its fields")
+
+
+@rule(Remedy.OMIT_STEP)
+def two_changes_of_one_type(difference):
+    """PostgreSQL refuses to change a column's type twice in one statement too, unless the first change keeps the type."""
+    return refuses(difference, "twice")
 
 
 # -- catalogs

@@ -3,6 +3,7 @@
 import re
 
 from .differences import Remedy, Rules
+from .excuses import violated_constraint
 
 KNOWN = Rules()
 rule = KNOWN.rule
@@ -40,9 +41,9 @@ def deferred_trigger_sees_an_old_name(difference):
 @rule(Remedy.OMIT_STEP)
 def match_full_is_checked_at_once(difference):
     """A key that is partly null fails when it is extracted, even if its check is deferred or its constraint is not valid."""
-    is_violation = difference.states[:1] == ("23503",) and "insert or update" in difference.ours.message
-    name = is_violation and re.search(r'constraint "(\w+)"', difference.ours.message)[1]
-    return is_violation and difference.history_has(rf"{name} foreign key [^k]*match full.*(deferrable|not valid)")
+    if difference.states != ("23503", None) or "insert or update" not in difference.ours.message:
+        return False
+    return difference.history_has(rf"{violated_constraint(difference)} foreign key [^k]*, [^k]*match full") and difference.history_has("deferrable|not valid")
 
 
 @rule(Remedy.NONE)
@@ -52,9 +53,17 @@ def copy_reports_a_missing_privilege_as_a_conflict(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def replica_identity_is_checked_by_the_planner(difference):
+    """So PREPARE and CREATE FUNCTION fail, and the error precedes that of a missing privilege."""
+    if difference.states[:1] not in (("55000",), ("42P10",)) or "which is in publication" not in difference.ours.message:
+        return False
+    return difference.theirs.state == "42501" or difference.step_has("^(prepare|create or replace function)")
+
+
+@rule(Remedy.OMIT_STEP)
 def prepare_checks_the_arbiter(difference):
     """PREPARE reports an unusable target of ON CONFLICT, which PostgreSQL reports only at EXECUTE."""
-    return difference.states in (("55000", None), ("42P10", None)) and difference.step_has("^prepare .* on conflict")
+    return difference.states in (("55000", None), ("42P10", None), ("42704", None)) and difference.step_has("^prepare .* on conflict")
 
 
 @rule(Remedy.NONE)
@@ -76,3 +85,9 @@ def key_of_a_new_partition_is_merged(difference):
     """A unique constraint in CREATE TABLE PARTITION OF is left out if the parent has a key on the same columns."""
     return difference.symptom() == "catalog of relations, missing object" and "_key" in difference.theirs[0][0] and difference.history_has(
         r"partition of \S+ \(\w+ unique")
+
+
+@rule(Remedy.OMIT_STEP)
+def set_constraints_ignores_a_namesake(difference):
+    """SET CONSTRAINTS accepts a name if one constraint with it is deferrable. PostgreSQL requires that of all."""
+    return difference.states == (None, "42809") and difference.step_has("^set constraints")

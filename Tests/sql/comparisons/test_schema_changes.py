@@ -1,0 +1,78 @@
+"""Runs the random tester of Tests/sql/schema with fixed seeds, and shows that each of its checks can fail."""
+
+import unittest
+
+from schema import ledger, steps
+from schema.search import Search, Testbed
+
+TABLE = ["create table t1 (id int primary key, a int, trail text)", "insert into t1 values (1, 1, '#1.0'), (2, 2, '#1.1')"]
+
+
+class Case(unittest.TestCase):
+    sessions = 1
+
+    @classmethod
+    def setUpClass(cls):
+        cls.testbed = cls.enterClassContext(Testbed(cls.sessions))
+
+    def search(self, seeds):
+        search = Search(shrinks=False)
+        for seed in seeds:
+            if difference := search.examine(self.testbed, seed, self.testbed.generate(seed)):
+                self.fail(f"{difference.step}\n{difference.describe()}\nShrink it with: Tests/sql/schema/run --seed {seed} --sessions {self.sessions}")
+        print(search.summary())
+
+    def assert_finds(self, aspect, *program):
+        difference = self.testbed.run([*TABLE, *program, steps.CHECK]).difference
+        self.assertEqual(difference and difference.aspect, aspect, program)
+
+
+class OneSession(Case):
+    def test_programs_have_no_unexplained_difference(self):
+        self.search(range(1, 61))
+
+    def test_a_seed_determines_its_program(self):
+        first = self.testbed.generate(1)
+        self.assertNotEqual(self.testbed.generate(2), first)
+        self.assertEqual(self.testbed.generate(1), first)
+
+    def test_each_kind_of_observation_is_compared(self):
+        self.assert_finds("outcome", "select 1 /*filestore / 0*/")
+        self.assert_finds("tag", "delete from t1 /*filestore where id = 1*/")
+        self.assert_finds("rows", "select a /*filestore + 1*/ as a from t1")
+        self.assert_finds("traces", "select 0 * tester.tick(1 /*filestore + 1*/)")
+        self.assert_finds("table contents", "update t1 set a = 5 /*filestore + 1*/")
+        self.assert_finds("slot", "/*slot test_decoding*/", "update t1 set a = 5 /*filestore + 1*/")
+        self.assert_finds("catalog of columns", "alter table t1 add b int /*filestore default null::int + 1*/")
+
+    def test_a_program_continues_after_an_explained_difference(self):
+        self.assert_finds("rows", "create table t2 (a numeric primary key)", "alter table t1 add foreign key (a) references t2", "select 1 /*filestore + 1*/ as a")
+
+    def test_a_program_is_shrunk(self):
+        program = [*TABLE, "create table t2 (id int)", "begin", "update t1 set a = 5 /*filestore + 1*/", "insert into t2 values (1)", "commit"]
+        difference = Search().examine(self.testbed, "planted", program)
+        self.assertEqual(difference.history, [*TABLE, program[4], steps.CHECK])
+
+
+class SeveralSessions(Case):
+    sessions = 3
+
+    def test_programs_keep_the_invariants(self):
+        self.search(range(1, 16))
+
+    def test_a_waiting_session_continues_after_the_others(self):
+        program = ["/*session 1*/ begin", "/*session 1*/ delete from t1", "/*session 2*/ delete from t1 where id = 1", "/*session 1*/ rollback"]
+        outcome = self.testbed.run([*TABLE, steps.CHECK, *program, steps.CHECK])
+        self.assertIsNone(outcome.difference)
+        self.assertGreater(outcome.waits, 0)
+
+    def test_each_invariant_of_the_ledger_is_checked(self):
+        self.assert_finds("statement applied twice", "update t1 set trail = trail || ' #2' || ' #2'")
+        self.assert_finds("lost update", "update t1 set trail = trail || ' #2'", steps.CHECK, "update t1 set trail = left(trail, 4)")
+        self.assert_finds("count disagrees with effect", "update t1 set trail = trail || case id when 1 then ' #2' else '' end")
+        self.assert_finds("count disagrees with effect", steps.CHECK, "do $$ begin execute 'del' || 'ete from t1'; end $$")
+        self.assert_finds("broken sum", *ledger.SETUP, "update bank.account set balance = 0 where id = 1")
+
+    def test_an_orphan_is_found(self):
+        child = ["create table t2 (a int references t1)", "set session_replication_role = replica", "insert into t2 values (7)"]
+        self.assert_finds("orphan", *child)
