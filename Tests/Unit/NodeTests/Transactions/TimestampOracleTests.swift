@@ -34,6 +34,7 @@ import Testing
   @Test(arguments: [1, 3]) func writesContinueAfterOneTurnHasUsedUpTheWindow(nodes: Int) throws {
     let world = try Harness(nodes)
     let leader = try world.elect()
+    world.request(leader, Harness.createTable)
     let oracle = try #require(world.machines.first { $0.node.isLeader })
     // Halving the requests takes every timestamp that is left, however many those are.
     for shift in [18] + (0...18).reversed() { _ = world.begin(oracle, .takeTimestamps(1 << UInt32(shift))) }
