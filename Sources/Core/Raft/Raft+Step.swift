@@ -21,7 +21,8 @@ extension RaftGroup {
     case .ownRemovalAllowed: if isReadyForOwnRemoval { advanceMembership(allowsOwnRemoval: true, into: &effects) }
     case .capacityChanged(let level):
       let hasCaughtUp = capacity == .applying && level == .ample
-      let hasCapacityAgain = !capacity.isEnough && level.isEnough || hasCaughtUp
+      let isRestored = capacity == .restoring && level != .restoring
+      let hasCapacityAgain = !capacity.isEnough && level.isEnough || hasCaughtUp || isRestored
       capacity = level
       // The leader holds back large work for a follower that lags, and may have nothing else to send.
       if hasCaughtUp, !isQuiescent { acknowledge(into: &effects) }
