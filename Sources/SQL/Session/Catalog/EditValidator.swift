@@ -36,7 +36,10 @@ package struct EditValidator {
 
   private func problems(introducedBy edit: CatalogEdit) throws -> [CatalogProblem] {
     // The next statement or the commit would otherwise apply the writes.
-    if transaction.definitions.needsReload { try transaction.renewSnapshot() }
+    let definitions = transaction.definitions
+    if definitions.needsReload, try !definitions.applyOwnWrites(with: transaction.session.temporary.schema) {
+      try transaction.renewSnapshot()
+    }
     let catalog = transaction.stored
     let objects = edit.affectedObjects(in: catalog)
     if objects.count > Self.laneObjectsMax || !objects.allSatisfy({ catalog.isCheapToValidate($0) }) {

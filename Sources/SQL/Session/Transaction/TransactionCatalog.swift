@@ -112,11 +112,17 @@ package final class TransactionCatalog {
 
   /// Ends `needsReload`. Throws 3D000 or 53200.
   func reload(with temporary: TemporarySchema?) throws {
-    guard let own = try withOwnWrites(as: stored.version) else { return try load(with: temporary) }
+    if try !applyOwnWrites(with: temporary) { try load(with: temporary) }
+  }
+
+  /// Ends `needsReload` if that takes no request, and otherwise returns false. Its work is counted. Throws 53200.
+  func applyOwnWrites(with temporary: TemporarySchema?) throws -> Bool {
+    guard let own = try withOwnWrites(as: stored.version) else { return false }
     stored = own
     addLayers(temporary)
     changes?.writes.noteLoaded()
     state.lack = .nothing
+    return true
   }
 
   /// Returns the permanent catalog with all writes of the transaction, or nil if that has to be read from the node.
