@@ -42,6 +42,7 @@
 // - Datacenters/: the requests to and from a linked cluster, and the trust in its credentials.
 // - Observability/: logging and metrics.
 // - Diagnostics/: the reports that this node produces for other nodes and for `fscluster doctor`, and its recent events.
+// - Check/: the routes of `fscluster check`.
 // - Names/: SQL's names and keys in administrative requests and reports.
 // - Profiling/: CPU profiles of the running process.
 // - Upgrades/: the routes of the cluster version.

@@ -41,6 +41,9 @@ package struct CatalogValidator {
     return report.problems
   }
 
+  /// Whether validating an object takes bounded work. A partition is compared with the bounds of all others.
+  package func isCheap(_ oid: OID) -> Bool { catalog.isSmall(.object(oid)) && catalog.table(oid)?.partitionOf == nil }
+
   private func problems(ofMissing oid: OID) -> [CatalogProblem] {
     guard oid < TableDescriptor.firstImplicitOID, catalog.statistics(of: oid) != nil else { return [] }
     let identity = CatalogProblem.Identity(oid: oid, rule: .statisticsHaveTable, parts: [])
@@ -119,19 +122,7 @@ package struct CatalogValidator {
   }
 }
 
-extension StoredCatalog {
-  /// Whether validating an object takes bounded work. A partition is compared with the bounds of all others.
-  package func isCheapToValidate(_ oid: OID) -> Bool { isSmall(.object(oid)) && table(oid)?.partitionOf == nil }
-}
-
 extension OID {
   /// False for a built-in object and for an implicit table, which exist without a descriptor.
   fileprivate var isStorable: Bool { (16_384..<TableDescriptor.firstImplicitOID).contains(self) }
-}
-
-extension CatalogObject {
-  /// Nil for a database, a schema and a publication.
-  fileprivate var containingSchema: OID? {
-    relations.first?.identity.schema ?? type?.schema ?? routine?.schema ?? addOn?.schema
-  }
 }

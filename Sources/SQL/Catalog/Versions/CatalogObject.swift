@@ -55,6 +55,8 @@ final class CatalogObject: Sendable {
 
   var enumeration: EnumType? { if case .enumeration(let enumeration)? = type?.kind { enumeration } else { nil } }
   var addOn: AddOnDescriptor? { if case .addOn(let addOn) = entry { addOn } else { nil } }
+  /// Nil for a database, a schema and a publication.
+  var containingSchema: OID? { relations.first?.identity.schema ?? type?.schema ?? routine?.schema ?? addOn?.schema }
   var publication: Publication? { if case .publication(let publication) = entry { publication } else { nil } }
   var database: DatabaseDescriptor? { if case .database(let database) = entry { database } else { nil } }
   var schema: SchemaDescriptor? { if case .schema(let schema) = entry, !schema.isDropped { schema } else { nil } }

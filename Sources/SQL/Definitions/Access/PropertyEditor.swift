@@ -58,7 +58,7 @@ struct PropertyEditor {
   /// Applies a change to the parameter in which pg_dump carries the number of replicas. Returns false for any other change.
   /// RESET ALL is one, because it is meant for the defaults of sessions, and must not remove replicas.
   private func changeReplicas(_ change: Syntax.DefaultChange, of database: DatabaseDescriptor) throws -> Bool {
-    let editor = ReplicaChoiceEditor(session, for: database)
+    let editor = ReplicaChoiceEditor(session.access, session.transaction, for: database)
     switch change {
     case .set(let name, let values) where name.asciiLowercased == ReplicaChoices.parameterName:
       try editor.chooseCount(ReplicaChoices.count(parsing: values.joined(separator: ", ")))
@@ -91,7 +91,8 @@ struct PropertyEditor {
 
   func apply(_ options: Syntax.DatabaseOptions, to database: DatabaseDescriptor) throws {
     if let text = options.replicas {
-      try ReplicaChoiceEditor(session, for: database).chooseCount(text.map(ReplicaChoices.count(parsing:)))
+      try ReplicaChoiceEditor(session.access, session.transaction, for: database).chooseCount(
+        text.map(ReplicaChoices.count(parsing:)))
     }
     guard options.isTemplate != nil || options.allowsConnections != nil || options.connectionLimit != nil else {
       return

@@ -524,7 +524,7 @@ struct SchemaEditor {
 
   /// Releases the stored tables of a table and its indexes. Change feeds can still decode its rows.
   func retireStorage(of table: TableDescriptor, isReplaced: Bool = false) throws {
-    try ReplicaChoiceEditor(session, for: transaction.database).forgetStorage(of: table)
+    try ReplicaChoiceEditor(session.access, session.transaction, for: transaction.database).forgetStorage(of: table)
     guard !table.hasNamedStorage else { return try retireNamedStorage(of: table, isReplaced: isReplaced) }
     guard let id = StorageName.parse(table.storage)?.id else { return }
     let claim = try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .latest)[0]

@@ -72,7 +72,7 @@ struct CheckScope: Codable {
 
   /// Resolves the names at the snapshot. Throws 3D000, 3F000, 42P01, or 55000 during a restore.
   init(_ request: IntegrityService.Start, _ reader: SnapshotReader) throws {
-    guard reader.session.node.directory.table(named: StorageName.restoreMarker) == nil else {
+    guard reader.node.directory.table(named: StorageName.restoreMarker) == nil else {
       throw SQLError(
         .objectNotInPrerequisiteState, "a restore is running or was interrupted", hint: "Finish or abandon it first.")
     }

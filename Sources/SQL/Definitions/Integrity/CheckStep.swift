@@ -15,7 +15,7 @@ final class CheckStep {
   /// The findings about the objects that this step has finished.
   private(set) var report = CheckReport()
 
-  private let session: SessionState
+  private let session: CheckSession
   private let reader: SnapshotReader
   private let user: String
   private let timeout: Nanoseconds
@@ -26,7 +26,7 @@ final class CheckStep {
   private static let rowsDefault = 100.0
 
   /// `timeout` limits each transaction.
-  init(from cursor: CheckCursor, _ session: SessionState, user: String, timeout: Nanoseconds) {
+  init(from cursor: CheckCursor, _ session: CheckSession, user: String, timeout: Nanoseconds) {
     self.cursor = cursor
     self.session = session
     self.user = user
@@ -82,7 +82,7 @@ final class CheckStep {
       let found = try reader.read(database) { transaction -> CheckReport in
         guard cursor.scope.tables == nil else { return CheckReport() }
         var found = try StorageSurvey(session.node).ofDatabase(transaction)
-        found.problems += CatalogValidator(transaction.stored).problems().map { problem in
+        found.problems += try CatalogValidator(session.readStoredCatalog()).problems().map { problem in
           IntegrityProblem(
             .catalog, problem.object, "The definition of the \(problem.object) is invalid: \(problem.message).",
             remedy: "Drop the object and create it again, or restore the database from a backup.")

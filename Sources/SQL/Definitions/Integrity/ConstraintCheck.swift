@@ -21,17 +21,17 @@ struct ConstraintCheck {
   private let layout: TableLayout
   private let names: TableNames
   private let skipped: [String]
-  private let session: SessionState
+  private let session: CheckSession
   private let context: ExecutionContext
   /// See `TableDescriptor.withoutRules`.
   private let bare: TableDescriptor
   private var table: TableDescriptor { layout.table }
-  private var binder: Binder { Binder(session.statement, names: session.cachedNames) }
+  private var binder: Binder { session.binder }
 
   private static let correction = "Correct or delete the rows."
 
   /// `skipped` has the names of rules. Throws `Rule.Failure`.
-  init(_ layout: TableLayout, skipping skipped: [String], _ session: SessionState) throws {
+  init(_ layout: TableLayout, skipping skipped: [String], _ session: CheckSession) throws {
     self.layout = layout
     self.skipped = skipped
     self.session = session

@@ -20,10 +20,10 @@ final class ForeignKeyCheck {
   private var references: [OID: Reference] = [:]
   private var pending: [(values: [Datum], row: KeyedRow)] = []
   private let names: TableNames
-  private let session: SessionState
+  private let session: CheckSession
   private var catalog: CatalogSnapshot { session.transaction.catalog }
 
-  init(_ key: ForeignKeyDescriptor, of layout: TableLayout, _ session: SessionState) throws {
+  init(_ key: ForeignKeyDescriptor, of layout: TableLayout, _ session: CheckSession) throws {
     let rule = Rule(key)
     let parent = try rule.attempt {
       guard let parent = session.transaction.catalog.table(key.parent),
@@ -86,9 +86,9 @@ final class ForeignKeyCheck {
   private func makeReference(to table: TableDescriptor) throws -> Reference {
     let message = "The \(rule.name) refers to a table that was dropped or rewritten during the check."
     let replaced = Rule.Failure(rule: rule, note: IntegrityNote(.replaced, message))
-    guard try !session.transaction.hasLostStorage(of: table) else { throw replaced }
+    guard try !session.hasLostStorage(of: table) else { throw replaced }
     do {
-      return try Reference(partitions?.key(to: table, in: catalog) ?? key, of: layout.table, session)
+      return try session.reference(partitions?.key(to: table, in: catalog) ?? key, of: layout.table)
     } catch let error as SQLError where error.state == .snapshotTooOld && error.cause == nil { throw replaced }
   }
 

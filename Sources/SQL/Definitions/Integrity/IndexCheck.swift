@@ -21,7 +21,7 @@ final class IndexCheck {
   /// Set for an exclusion constraint or a deferrable key, whose entries do not enforce it.
   private let conflicts: (rule: Rule, finder: ConflictFinder)?
   private let names: TableNames
-  private let session: SessionState
+  private let session: CheckSession
   private var storage: StorageTransaction { session.transaction.storage }
 
   /// The rows whose conflicts, and the expected entries whose stored values, have not been read yet.
@@ -32,7 +32,7 @@ final class IndexCheck {
   private static let lookupsMax = 128
 
   /// `position` is that of the index in the table. `skipped` has the names of rules.
-  init(at position: Int, of primary: TableLayout, skipping skipped: [String], _ session: SessionState) throws {
+  init(at position: Int, of primary: TableLayout, skipping skipped: [String], _ session: CheckSession) throws {
     let index = primary.table.indexes[position]
     let rule = Rule(index)
     self.position = position
@@ -44,7 +44,7 @@ final class IndexCheck {
     var indexed = primary.table.withoutRules
     indexed.indexes = [index]
     let statement = session.statement
-    let rules = try rule.attempt { try Binder(statement, names: session.cachedNames).rules(for: indexed) }
+    let rules = try rule.attempt { try session.binder.rules(for: indexed) }
     layout = try rule.attempt { try session.transaction.layout(of: indexed, index: index) }
     writer = try rule.attempt {
       try IndexWriter(rules.indexes[0], of: rules, Evaluator(ExecutionContext(statement, parameters: [])))
@@ -77,7 +77,7 @@ final class IndexCheck {
   /// Returns the value of a stored entry as a writer would encode it now. An older entry has other bytes once a column or an attribute
   /// has been added. A value that cannot be decoded stays as it is, and so equals no expected one.
   private func currentForm(of entry: KeyedRow) -> [UInt8] {
-    session.charge(work: 32 + entry.row.count / 16)
+    session.node.charge(work: 32 + entry.row.count / 16)
     guard !layout.decoder.isEmpty, let rowKey = try? primary.rowKey(in: entry.row),
       let covered = try? layout.decode(key: entry.key, row: entry.row)
     else { return entry.row }
@@ -161,7 +161,7 @@ final class IndexCheck {
       reader.release()
       session.memory.releaseTransient()
     }
-    guard let values = try reader.values(of: row, in: primary, session) else { return nil }
+    guard let values = try session.values(of: row, in: primary, using: reader) else { return nil }
     let result = try rule.evaluate { try writer.entries(of: values, rowKey: row.key) }
     return try? result.get()
   }

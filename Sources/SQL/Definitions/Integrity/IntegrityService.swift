@@ -40,14 +40,13 @@ package final class IntegrityService {
     package init(cursor: String?) { self.cursor = cursor }
   }
 
-  private let session: SessionState
+  private let session: CheckSession
   private let user: String
   private let timeout: Nanoseconds
 
   /// `timeout` is that of the request.
   package init(engine: SQLEngine, host: any SessionHost, user: String, timeout: Nanoseconds) {
-    session = SessionState(engine: engine, host: host, authority: .system(as: user))
-    session.nested.host = .withoutClient
+    session = CheckSession(engine: engine, host: host, user: user)
     session.node.startStatementTimer(timeout: timeout)
     self.user = user
     self.timeout = timeout
@@ -110,13 +109,13 @@ package final class IntegrityService {
     let survey = StorageSurvey(session.node)
     let database = try session.node.databases().first { $0.token == token } ?? .standard
     let reports = [
-      try session.inOwnTransaction(on: database) { try survey.ofDatabase(session.transaction) }, try survey.ofCluster(),
+      try session.readLatest(database, survey.ofDatabase), try survey.ofCluster(),
     ]
     return reports.contains { $0.problems.contains { $0.object == name } }
   }
 
   private func reply(_ body: () throws -> [UInt8]) -> Reply {
-    defer { session.advisoryLocks.close() }
+    defer { session.close() }
     do { return Reply(outcome: .result, body: try body()) } catch {
       let error = SQLError(error)
       session.access.audit(error)

@@ -19,9 +19,9 @@ struct SequenceCheck {
   /// The integer columns whose default is the next value of a sequence that does not cycle.
   private let columns: [(id: UInt16, position: Int, sequence: SequenceDescriptor)]
   private let layout: TableLayout
-  private let session: SessionState
+  private let session: CheckSession
 
-  init(_ layout: TableLayout, _ session: SessionState) {
+  init(_ layout: TableLayout, _ session: CheckSession) {
     let catalog = session.transaction.catalog
     // A row that is inserted through a partitioned table gets that table's default.
     let levels = catalog.stored.ancestors(of: layout.table).reversed() + [layout.table]

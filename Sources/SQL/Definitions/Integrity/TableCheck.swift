@@ -25,7 +25,7 @@ struct TableCheck {
   }
 
   private let table: TableDescriptor
-  private let session: SessionState
+  private let session: CheckSession
   private let names: TableNames
   private let deadline: Instant
   private var transaction: SQLTransaction { session.transaction }
@@ -34,7 +34,7 @@ struct TableCheck {
   /// The node also limits a page by its size.
   private static let pageRowsMax = SQLLimits.batchRowsMax
 
-  init(_ table: TableDescriptor, _ session: SessionState, until deadline: Instant) {
+  init(_ table: TableDescriptor, _ session: CheckSession, until deadline: Instant) {
     self.table = table
     self.session = session
     self.deadline = deadline
@@ -47,7 +47,7 @@ struct TableCheck {
     // The node enforces the whole definition of an implicit table.
     guard !table.isImplicit else { return end(&progress) }
     do {
-      guard try !transaction.hasLostStorage(of: table) else {
+      guard try !session.hasLostStorage(of: table) else {
         progress.report = CheckReport()
         progress.report.add(IntegrityNote(.replaced, "The table was dropped or rewritten during the check."))
         return end(&progress)
@@ -128,7 +128,7 @@ struct TableCheck {
 
   private func readPages(_ progress: inout TableProgress) throws {
     let layout = try transaction.layout(of: table)
-    let rows = try RowCheck(layout, skipping: progress.skipped, session)
+    let rows = try RowRules(layout, skipping: progress.skipped, session)
     repeat {
       var next = progress
       try readPage(&next, layout, rows)
@@ -138,7 +138,7 @@ struct TableCheck {
     } while hasTime
   }
 
-  private func readPage(_ progress: inout TableProgress, _ layout: TableLayout, _ rows: RowCheck) throws {
+  private func readPage(_ progress: inout TableProgress, _ layout: TableLayout, _ rows: RowRules) throws {
     switch progress.phase {
     case .rows:
       let isLast = try scan(layout.wholeRange, &progress, visit: rows.check, finish: rows.finishPage)
@@ -164,7 +164,7 @@ struct TableCheck {
     }
   }
 
-  private func phase(fromIndex first: Int, _ rows: RowCheck) -> TableProgress.Phase {
+  private func phase(fromIndex first: Int, _ rows: RowRules) -> TableProgress.Phase {
     if let position = rows.indexes[first...].firstIndex(where: { $0 != nil }) { return .entries(position) }
     return table.typedStorage == nil ? .chunks : .finished
   }
@@ -195,7 +195,7 @@ struct TableCheck {
     let rest = KeyRange(lower: progress.position.isEmpty ? range.lower : Array(resumed), upper: range.upper)
     let page = try transaction.storage.execute([.scan(rest, limit: Self.pageRowsMax, .never)])[0].page
     var next = page.rest?.lower
-    session.leaveLane()
+    session.node.leaveLane()
     for (number, row) in page.rows.enumerated() {
       guard number == 0 || hasTime else {
         next = row.key

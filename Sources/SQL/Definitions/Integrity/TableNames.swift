@@ -9,9 +9,9 @@ import FSTables
 /// Names a table, its indexes and its rows for an operator. It ignores privileges, because only a superuser gets the result.
 struct TableNames {
   private let descriptor: TableDescriptor
-  private let session: SessionState
+  private let session: CheckSession
 
-  init(_ table: TableDescriptor, _ session: SessionState) {
+  init(_ table: TableDescriptor, _ session: CheckSession) {
     descriptor = table
     self.session = session
   }

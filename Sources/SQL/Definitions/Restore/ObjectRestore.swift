@@ -254,7 +254,9 @@ struct ObjectRestore {
       for case .table(let table) in restored.entries {
         session.transaction.changes.expiry.noteDefinition(of: table, in: database)
       }
-      if let count = backup.replicas { try ReplicaChoiceEditor(session, for: database).setCount(count) }
+      if let count = backup.replicas {
+        try ReplicaChoiceEditor(session.access, session.transaction, for: database).setCount(count)
+      }
       try roles.restoreDefaults(of: backup, in: database)
     } else {
       try lockNamedStorage(of: record)

@@ -119,8 +119,9 @@ struct ShardingEditor {
       storage.flatMap(directory.detachedTable(named:)).flatMap { directory.table($0) }
     }
     guard let rows = alone(table.storage),
-      try ReplicaChoiceEditor(editor.session, for: editor.transaction.database).setCount(
-        sharding.replicas, of: [rows] + table.indexes.compactMap { alone($0.storage) })
+      try ReplicaChoiceEditor(editor.session.access, editor.session.transaction, for: editor.transaction.database)
+        .setCount(
+          sharding.replicas, of: [rows] + table.indexes.compactMap { alone($0.storage) })
     else { return false }
     try editor.updateTable(table.oid) { $0.setReplicas(sharding.replicas) }
     for index in table.indexes where alone(index.storage) == nil {
@@ -143,8 +144,9 @@ struct ShardingEditor {
       throw SQLError(.featureNotSupported, "a temporary table has no shards or replicas")
     }
     if sharding.replicas != original.replicas {
-      try ReplicaChoiceEditor(editor.session, for: editor.transaction.database).checkMayChoose(
-        sharding.replicas, forTable: true)
+      try ReplicaChoiceEditor(editor.session.access, editor.session.transaction, for: editor.transaction.database)
+        .checkMayChoose(
+          sharding.replicas, forTable: true)
     }
     return sharding
   }

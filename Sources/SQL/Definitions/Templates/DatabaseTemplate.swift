@@ -116,7 +116,8 @@ struct DatabaseTemplate {
 
   /// Returns the table's rows in the new catalog. An index whose build has not finished is left out.
   private func copy(_ original: TableDescriptor, to target: DatabaseDescriptor) throws -> [(CatalogKey, [UInt8])] {
-    try ReplicaChoiceEditor(editor.session, for: target).checkMayChoose(original.sharding.replicas, forTable: true)
+    try ReplicaChoiceEditor(editor.session.access, editor.session.transaction, for: target).checkMayChoose(
+      original.sharding.replicas, forTable: true)
     var rows: [(CatalogKey, [UInt8])] = []
     func copied(_ stored: String, of name: String, _ sharding: Sharding) throws -> String {
       // Named storage has no id, and no other storage has its table's OID as one.

@@ -91,7 +91,7 @@ package final class AccessService {
       let statement = "ALTER DATABASE \(Quoting.identifier(name)) REPLICAS \(count.map { String($0) } ?? "DEFAULT")"
       try AuditLog(session).recording(.privilegeChange, "ALTER DATABASE", object: name, statement: statement) {
         try session.access.requireOwnership(of: Securable(database))
-        try ReplicaChoiceEditor(session, for: database).chooseCount(count)
+        try ReplicaChoiceEditor(session.access, session.transaction, for: database).chooseCount(count)
       }
     }
     return Reply(outcome: .done)

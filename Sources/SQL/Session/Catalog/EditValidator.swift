@@ -42,10 +42,8 @@ package struct EditValidator {
     }
     let catalog = transaction.stored
     let objects = edit.affectedObjects(in: catalog)
-    if objects.count > Self.laneObjectsMax || !objects.allSatisfy({ catalog.isCheapToValidate($0) }) {
-      node.leaveLane()
-    }
     let validator = CatalogValidator(catalog)
+    if objects.count > Self.laneObjectsMax || !objects.allSatisfy(validator.isCheap) { node.leaveLane() }
     var found: [CatalogProblem] = []
     for oid in objects {
       node.charge(work: Self.objectWork + catalog.byteCount(of: .object(oid)) / 64)

@@ -5,11 +5,14 @@ import FSTables
 
 /// Changes the `ReplicaChoices` of a database within the session's transaction. The caller has checked the ownership.
 package struct ReplicaChoiceEditor {
-  private let session: SessionState
+  private let access: SessionAccess
+  private let transaction: SQLTransaction
   private let database: DatabaseDescriptor
+  private var node: NodeClient { transaction.node }
 
-  package init(_ session: SessionState, for database: DatabaseDescriptor) {
-    self.session = session
+  package init(_ access: SessionAccess, _ transaction: SQLTransaction, for database: DatabaseDescriptor) {
+    self.access = access
+    self.transaction = transaction
     self.database = database
   }
 
@@ -17,9 +20,9 @@ package struct ReplicaChoiceEditor {
   /// blocks backups and the removal of nodes, so only a superuser may make that more likely.
   package func checkMayChoose(_ count: UInt32?, forTable: Bool = false) throws {
     guard let count, count < TableDescription.defaultReplicas else { return }
-    let counts = session.node.directory.replicaCounts
+    let counts = node.directory.replicaCounts
     guard count < (forTable ? counts.count(ofDatabase: database.colocationGroup) : counts.ofCluster) else { return }
-    try session.access.require(
+    try access.require(
       "permission denied to set the number of replicas to \(count)",
       hint: "Only a superuser can lower it below \(TableDescription.defaultReplicas)."
     ) { $0.isSuperuser }
@@ -33,15 +36,15 @@ package struct ReplicaChoiceEditor {
 
   /// With nil, the database follows the cluster. Throws 55000.
   package func setCount(_ count: UInt32?) throws {
-    if count != nil { try session.require(.third, for: "REPLICAS of a database") }
+    if count != nil { try node.require(.third, for: "REPLICAS of a database") }
     try update { $0.count = count }
   }
 
   /// Gives stored tables that have shards of their own another number. Returns false, and changes nothing, if the database has too
   /// many such tables.
   package func setCount(_ count: UInt32?, of tables: [Table]) throws -> Bool {
-    try session.node.perform(.refreshDirectory)
-    let directory = session.node.directory
+    try node.perform(.refreshDirectory)
+    let directory = node.directory
     var fits = true
     try update { choices in
       let names = tables.map { Name($0.name) }
@@ -56,14 +59,14 @@ package struct ReplicaChoiceEditor {
 
   /// Removes the entry of a table's storage that is being dropped or replaced, because named storage leaves its name to others.
   package func forgetStorage(of table: TableDescriptor) throws {
-    guard let stored = table.storedTable(in: session.node.directory),
+    guard let stored = table.storedTable(in: node.directory),
       stored.description.ownReplicas != table.shardingOfStorage.replicas
     else { return }
     try update { choices in choices.storage.removeAll { Name($0.name) == Name(stored.name) } }
   }
 
   private func update(_ change: (inout ReplicaChoices) -> Void) throws {
-    let editor = try PolicyEditor(session.access, session.transaction)
+    let editor = try PolicyEditor(access, transaction)
     let old = DatabaseProperties(of: database, in: editor.policy)
     var choices = old.replicas ?? ReplicaChoices(of: database)
     change(&choices)

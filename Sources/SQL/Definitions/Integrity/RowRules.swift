@@ -6,7 +6,7 @@ import FSSQLTypes
 import FSTables
 
 /// Decodes each row of a table once, and passes it to all rules of that table. It belongs to one transaction.
-final class RowCheck {
+final class RowRules {
   /// One for each secondary index. Nil for an index that is being built, or is skipped.
   let indexes: [IndexCheck?]
   let sequences: SequenceCheck
@@ -15,11 +15,11 @@ final class RowCheck {
   private let names: TableNames
   private let constraints: ConstraintCheck
   private let foreignKeys: [ForeignKeyCheck]
-  private let session: SessionState
+  private let session: CheckSession
   private var table: TableDescriptor { layout.table }
 
   /// `skipped` has the names of rules. Throws `Rule.Failure`.
-  init(_ layout: TableLayout, skipping skipped: [String], _ session: SessionState) throws {
+  init(_ layout: TableLayout, skipping skipped: [String], _ session: CheckSession) throws {
     let table = layout.table
     self.layout = layout
     self.session = session
@@ -47,7 +47,7 @@ final class RowCheck {
       reader.release()
       session.memory.releaseTransient()
     }
-    guard let values = try reader.values(of: stored, in: layout, session) else {
+    guard let values = try session.values(of: stored, in: layout, using: reader) else {
       progress.hasUnreadableRows = true
       let isInlinePartValid = (try? layout.decodeInline(key: stored.key, row: stored.row)) != nil
       return report(stored, as: isInlinePartValid ? damagedValue : invalidRow, &progress)
@@ -108,16 +108,6 @@ final class RowCheck {
     IntegrityProblem(
       .partitionBound, table.name, "Some rows are stored in the partitioned table itself, where no query sees them.",
       remedy: "Detach the partitions, create the partitioned table again, and attach them.")
-  }
-}
-
-extension LargeValueReader {
-  /// Returns the values of all columns, or nil if the row or one of its large values is damaged.
-  func values(of stored: KeyedRow, in layout: TableLayout, _ session: SessionState) throws -> [Datum]? {
-    session.charge(work: 32 + stored.row.count / 16)
-    do {
-      return try decode(key: stored.key, row: stored.row, in: layout, from: .snapshot, session.statement)
-    } catch let error as SQLError where error.state == .dataCorrupted && error.cause == nil { return nil }
   }
 }
 
