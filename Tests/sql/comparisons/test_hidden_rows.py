@@ -219,6 +219,8 @@ class HiddenRows(unittest.TestCase):
             create function note(name text) returns text language sql as 'insert into public.noted values (name) returning name';
             create materialized view notes as select note(name) from kept with no data;
             grant maintain on kept, names, booked, notes to janitor; grant select on notes to janitor""")
+        # The new definitions of the functions have damaged these tables.
+        self.addCleanup(self.session.execute, "reset role; drop table kept, booked cascade")
         for statement in ("reindex table kept", "reindex table booked", "refresh materialized view names", "refresh materialized view notes"):
             with self.subTest(statement):
                 self.session.execute("reset role")
