@@ -97,7 +97,9 @@ extension Binder {
   func plan(_ original: Modification, _ input: Plan, assignments: [Syntax.Assignment] = []) throws -> Plan {
     var change = original
     var table = change.table
-    if let unpublishable = change.rules.unpublishable, change.viewEvent == nil, security.appliesPolicies {
+    if let unpublishable = change.rules.unpublishable, change.viewEvent == nil, purpose == .execution,
+      security.appliesPolicies
+    {
       try change.events.forEach(unpublishable.check)
     }
     if !table.triggers.isEmpty || change.partitions != nil {
@@ -314,6 +316,7 @@ extension Binder {
 
   private func arbiters(_ syntax: Syntax.OnConflict, of scan: Scan, _ target: Scope.Range) throws -> [IndexDescriptor] {
     let found = try indexes(matching: syntax, of: scan, target)
+    guard purpose == .execution else { return found }
     guard syntax.assignments == nil || !found.contains(where: { $0.isExclusion }) else {
       throw SQLError(.wrongObjectType, "ON CONFLICT DO UPDATE not supported with exclusion constraints")
     }
@@ -330,10 +333,11 @@ extension Binder {
     let unique = scan.indexes.map(\.index).filter { $0.isUnique || $0.conflicts != nil }
     if let name = syntax.constraint {
       guard let index = unique.first(where: { $0.name == name && $0.constraint != nil }) else {
-        guard !table.constraintNames.contains(name) else {
-          throw SQLError(.wrongObjectType, "constraint in ON CONFLICT clause has no associated index")
+        guard table.constraintNames.contains(name) else {
+          throw SQLError(.undefinedObject, "constraint \"\(name)\" for table \"\(table.name)\" does not exist")
         }
-        throw SQLError(.undefinedObject, "constraint \"\(name)\" for table \"\(table.name)\" does not exist")
+        guard purpose == .execution else { return [] }
+        throw SQLError(.wrongObjectType, "constraint in ON CONFLICT clause has no associated index")
       }
       security.columns.note(\.selected, at: Set(index.usedColumns.map(table.position(ofColumn:))), of: scan)
       return [index]

@@ -427,7 +427,8 @@ package struct BoundQuery {
   package var outputs: [Output]
 }
 
-/// Why a statement is bound. Only a plan for `execution` may be run, and only there must an index match the target of ON CONFLICT.
+/// Why a statement is bound. Only a plan for `execution` may be run. Only there must ON CONFLICT have a usable arbiter, and a published
+/// table a replica identity.
 package enum BindingPurpose {
   case execution
   /// Parse or PREPARE needs the types. The arbiter of ON CONFLICT can depend on the values of parameters.

@@ -253,3 +253,22 @@ drop role pub_ann
 > DROP ROLE
 select count(*) from pg_publication
 > 0
+-- Only the execution of a statement needs a replica identity.
+create table keyless (a int)
+> CREATE TABLE
+create publication of_keyless for table keyless
+> CREATE PUBLICATION
+prepare empty_keyless as delete from keyless
+> PREPARE
+execute empty_keyless
+> ERROR 55000
+create function empty_keyless() returns void language sql as 'delete from keyless'
+> CREATE FUNCTION
+alter table keyless replica identity full
+> ALTER TABLE
+execute empty_keyless
+> DELETE 0
+deallocate empty_keyless
+> DEALLOCATE
+drop publication of_keyless
+> DROP PUBLICATION
