@@ -444,21 +444,17 @@ package final class ForeignKeyChecks {
     }
     for name in names {
       let resolver = try session.names()
-      if let error = resolver.missingSchema(of: name) { throw error }
-      let schemas =
-        (name.schema.map { [resolver.catalog.schema(named: $0)].compactMap(\.self) } ?? resolver.searchedSchemas).map(
-          \.oid)
-      let tables = resolver.catalog.tables(withConstraintNamed: name.name).filter { schemas.contains($0.schema) }
-      guard !tables.isEmpty else { throw SQLError(.undefinedObject, "constraint \"\(name.name)\" does not exist") }
+      let (tables, count) = try Self.owners(ofConstraint: name, resolver)
       let keys = tables.flatMap(\.foreignKeys).filter { $0.name == name.name && $0.options.isDeferrable }
       let constraints: [TriggerDescriptor.Constraint] = tables.flatMap { $0.triggers }.compactMap { $0.constraint }
       let triggers = constraints.filter { $0.name == name.name && $0.isDeferrable }
+      let indexes: [IndexDescriptor] = tables.flatMap { $0.indexes }.filter { $0.name == name.name && $0.isDeferrable }
+      guard !isDeferred || keys.count + triggers.count + indexes.count >= count else {
+        throw SQLError(.wrongObjectType, "constraint \"\(name.name)\" is not deferrable")
+      }
       for trigger in triggers { state.defers[trigger.oid] = isDeferred }
       let indexed = ConflictCheck(session).deferrableConstraints(named: name.name, of: tables)
       for constraint in indexed { state.defers[constraint] = isDeferred }
-      guard !isDeferred || !indexed.isEmpty || !keys.isEmpty || !triggers.isEmpty else {
-        throw SQLError(.wrongObjectType, "constraint \"\(name.name)\" is not deferrable")
-      }
       for key in keys { state.defers[key.oid] = isDeferred }
       for table in tables where table.isPartitioned {
         for copy in Self.copies(ofConstraint: name.name, of: table, in: resolver.catalog.stored) {
@@ -468,6 +464,22 @@ package final class ForeignKeyChecks {
     }
     try session.transaction.triggers.fireDeferred(isCommitting: false)
     try checkDeferred { !self.isDeferred($0) }
+  }
+
+  /// Finds the first schema that has constraints with this name. Returns their tables, and their number, which includes those of
+  /// domains. Throws 42704.
+  private static func owners(ofConstraint name: Syntax.Name, _ resolver: NameResolver) throws -> (
+    tables: [TableDescriptor], count: Int
+  ) {
+    if let error = resolver.missingSchema(of: name) { throw error }
+    let catalog = resolver.catalog
+    let schemas = name.schema.map { [catalog.schema(named: $0)].compactMap(\.self) } ?? resolver.searchedSchemas
+    for schema in schemas {
+      let tables = catalog.tables(withConstraintNamed: name.name).filter { $0.schema == schema.oid }
+      let count = tables.count + catalog.types(withConstraintNamed: name.name).count { $0.schema == schema.oid }
+      if count > 0 { return (tables, count) }
+    }
+    throw SQLError(.undefinedObject, "constraint \"\(name.name)\" does not exist")
   }
 
   /// Returns the foreign keys and the constraint triggers that partitions have inherited from a constraint.
