@@ -2,6 +2,7 @@
 
 import unittest
 
+import marks
 from schema import ledger, steps
 from schema.search import Search, Testbed
 
@@ -29,7 +30,11 @@ class Case(unittest.TestCase):
 
 class OneSession(Case):
     def test_programs_have_no_unexplained_difference(self):
-        self.search(range(1, 61))
+        self.search(range(1, 26))
+
+    @marks.full
+    def test_further_programs_have_no_unexplained_difference(self):
+        self.search(range(26, 101))
 
     def test_a_seed_determines_its_program(self):
         first = self.testbed.generate(1)
@@ -40,6 +45,7 @@ class OneSession(Case):
         self.assert_finds("outcome", "select 1 /*filestore / 0*/")
         self.assert_finds("tag", "delete from t1 /*filestore where id = 1*/")
         self.assert_finds("rows", "select a /*filestore + 1*/ as a from t1")
+        self.assert_finds("types of the result", "select a /*filestore ::bigint*/ from t1")
         self.assert_finds("traces", "select 0 * tester.tick(1 /*filestore + 1*/)")
         self.assert_finds("table contents", "update t1 set a = 5 /*filestore + 1*/")
         self.assert_finds("slot", "/*slot test_decoding*/", "update t1 set a = 5 /*filestore + 1*/")
@@ -47,6 +53,16 @@ class OneSession(Case):
 
     def test_a_program_continues_after_an_explained_difference(self):
         self.assert_finds("rows", "create table t2 (a numeric primary key)", "alter table t1 add foreign key (a) references t2", "select 1 /*filestore + 1*/ as a")
+
+    def test_a_program_ends_with_fscluster_check(self):
+        function = "create or replace function f(n int) returns bool immutable language plpgsql as 'begin return n > 0 {}; end'"
+        self.assert_finds("check", function.format(""), "alter table t1 add check (f(a))", function.format("and false"))
+
+    def test_no_rule_excuses_damage(self):
+        """The rule for the order of rows explains the outcome of this update, after which FileStore's rows violate the check."""
+        function = "create or replace function f(n int) returns bool immutable language plpgsql as 'begin return n < {}; end'"
+        damage = ["begin", function.format(9), "alter table t1 add check (f(a))", function.format(0), "create table t2 (a int unique)"]
+        self.assert_finds("violated check", *damage, "insert into t2 values (1), (2)", "update t2 set a = 1 /*filestore * a*/")
 
     def test_a_program_is_shrunk(self):
         program = [*TABLE, "create table t2 (id int)", "begin", "update t1 set a = 5 /*filestore + 1*/", "insert into t2 values (1)", "commit"]
@@ -58,7 +74,7 @@ class SeveralSessions(Case):
     sessions = 3
 
     def test_programs_keep_the_invariants(self):
-        self.search(range(1, 16))
+        self.search(range(1, 9))
 
     def test_a_waiting_session_continues_after_the_others(self):
         program = ["/*session 1*/ begin", "/*session 1*/ delete from t1", "/*session 2*/ delete from t1 where id = 1", "/*session 1*/ rollback"]

@@ -2,13 +2,14 @@
 
 import itertools
 
-from .catalog import Column
+from .catalog import Column, unqualified
 
 FEATURES = (
     "columns", "column types", "rich types", "partitions", "inheritance", "foreign keys", "unique", "exclusion", "checks", "deferral",
     "indexes", "generated", "sequences", "domains", "enums", "composites", "views", "materialized views", "triggers", "routines",
     "policies", "roles", "schemas", "renames", "drops", "temporary", "truncate", "copy", "merge", "upserts", "prepared", "cursors",
-    "transactions", "savepoints", "isolation", "volatile", "publications", "slots", "maintenance", "colocation", "row API")
+    "transactions", "savepoints", "isolation", "volatile", "publications", "slots", "maintenance", "colocation", "row API",
+    "extended protocol", "sharding", "many rows", "large values", "nested types", "stored code", "alternating sessions")
 ROLES = ("u1", "u2")
 
 # The values of each family of types, in ascending order. They are few, so that keys collide and conditions match.
@@ -20,11 +21,14 @@ VALUES = {
     "date": ("'2020-01-01'", "'2020-01-02'", "'2021-06-01'"),
     "integer[]": ("'{}'", "'{1}'", "'{1,2}'", "'{2,3}'"),
     "int4range": ("'empty'", "'[0,2)'", "'[1,3)'", "'[3,4)'", "'[4,9)'"),
+    "double precision": ("'-0'", "0", "1", "2.5", "'NaN'"),
+    "timestamp with time zone": ("'2020-01-01 00:00+00'", "'2020-01-02 12:00+00'", "'infinity'"),
+    "bytea": ("'1'", "'a'", "'longer'"),
     "jsonb": ("'1'", "'[1, 2]'", "'{\"k\": 1}'", "'{\"k\": 2}'"),
 }
 FAMILIES = {"smallint": "integer", "bigint": "integer", "int": "integer", "character varying": "text", "varchar": "text", "character": "text"}
 PLAIN_TYPES = ("int", "int", "bigint", "smallint", "text", "varchar(3)", "varchar(10)", "numeric", "numeric(4,1)")
-RICH_TYPES = ("boolean", "date", "integer[]", "int4range", "jsonb")
+RICH_TYPES = ("boolean", "date", "integer[]", "int4range", "jsonb", "double precision", "timestamp with time zone", "bytea", "char(3)")
 
 
 class Inapplicable(Exception):
@@ -114,12 +118,15 @@ class Choices:
         has_children = any(relation.name in other.parents for other in self.catalog.relations)
         return self.maybe("only ", 0.15 if has_children else 0.02) + relation.name
 
+    def routines(self, prefix):
+        return [name for name in self.catalog.routines if unqualified(name).startswith(prefix)]
+
     def user_type(self, kind):
         return self.pick(one for one in self.catalog.types.values() if one.kind == kind)
 
     def type(self):
         if self.catalog.types and self.chance(0.4):
-            return self.pick(self.catalog.types)
+            return self.pick(self.catalog.types) + self.maybe("[]", 0.25, "nested types")
         return self.pick(RICH_TYPES if self.chance(0.4, "rich types") else PLAIN_TYPES)
 
     # -- values and expressions
@@ -137,6 +144,9 @@ class Choices:
     def values(self, type_name):
         family = self.family(type_name)
         user_type = self.catalog.types.get(family)
+        if family not in VALUES and family.endswith("[]"):
+            elements = [value.strip("'") for value in self.values(family.removesuffix("[]")) if '"' not in value][:2]
+            return ["'{}'", *(f"'{{\"{element}\"}}'" for element in elements)]
         if user_type is None:
             return VALUES.get(family, ("null",))
         if user_type.kind == "e":
@@ -155,6 +165,8 @@ class Choices:
             return "null"
         if self.family(column.type) == "integer" and self.chance(0.12, "volatile"):
             return f"tester.tick({self.constant(column)})"
+        if column.type == "text" and self.chance(0.15, "large values"):
+            return f"tester.large({self.one(1, 2)})"
         return self.constant(column)
 
     def expression(self, columns):
@@ -162,6 +174,8 @@ class Choices:
         column = self.pick(self.of_family(columns, "integer", "text"))
         if self.family(column.type) == "text":
             return self.one(Column(f"upper({column.name})", "text"), Column(f"length({column.name})", "int"))
+        if (functions := self.routines("im")) and self.chance(0.5):
+            return Column(f"{self.pick(functions)}({column.name})", "int")
         other = self.pick(self.of_family(columns, "integer"))
         return Column(self.one(f"({column.name} + 1)", f"({column.name} % 3)", f"({column.name} + {other.name})", f"tester.twice({column.name})",
                                f"coalesce({column.name}, 0)"), "int")
@@ -170,6 +184,8 @@ class Choices:
         """Returns an immutable condition. `prefix` qualifies the columns."""
         column = self.pick(columns)
         name = prefix + column.name
+        if (functions := self.routines("im")) and self.of_family([column], "integer") and self.chance(0.2):
+            return f"{self.pick(functions)}({name}) <> {self.constant(column)}"
         if self.chance(0.12):
             return f"{name} is not null" if mostly_true else f"{name} is {self.maybe('not ')}null"
         operator = self.one("<>", "<>", "<>", "<=", ">=") if mostly_true else self.one("=", "=", "<>", "<", ">=")

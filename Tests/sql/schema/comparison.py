@@ -1,9 +1,14 @@
-"""Runs a program in one session of each server, and compares everything that can be observed."""
+"""Runs a program on both servers, in one session at a time, and compares everything that can be observed."""
 
 import collections
+import itertools
 
 from . import integrity, state, steps
 from .differences import Difference, Found, Remedy
+
+FIRST_USER_OID = 16384
+# The trace of a handler of exceptions.
+HANDLED = "handled"
 
 
 class _Explained(Exception):
@@ -19,7 +24,7 @@ def compare(filestore, postgres, program, rules, uses):
     """Raises `Found` at the first difference that no rule explains. Adds pairs of a rule and a description to the set `uses`."""
     program = list(program)
     while True:
-        with filestore.sessions(1) as (ours,), postgres.session() as theirs:
+        with filestore.sessions(2 if steps.SWITCH in program else 1) as ours, postgres.sessions() as theirs:
             try:
                 _Run(filestore, postgres, ours, theirs, rules, uses).run(program)
                 return
@@ -38,12 +43,21 @@ def surplus(ours, theirs):
     return sorted((ours - theirs).elements(), key=str), sorted((theirs - ours).elements(), key=str)
 
 
+def built_in_types(result):
+    return [oid if oid < FIRST_USER_OID else None for oid in result.types]
+
+
+def may_have_computed_rows(result):
+    """Returns whether a statement has failed in a way that is possible after its first row."""
+    return result.state is not None and (result.state == "42501" or not result.state.startswith(("42", "25", "2B", "3F")))
+
+
 class _Run:
     def __init__(self, filestore, postgres, ours, theirs, rules, uses):
         self._filestore = filestore
         self._postgres = postgres
-        self._ours = ours
-        self._theirs = theirs
+        self._turns = itertools.cycle(zip(ours, theirs))
+        self._ours, self._theirs = next(self._turns)
         self._rules = rules
         self._uses = uses
         self._history = []
@@ -55,18 +69,21 @@ class _Run:
         try:
             for step in program:
                 self._run_step(step)
+            self._report(self._filestore.damage())
         except (ConnectionError, RuntimeError) as error:
             raise Found(Difference("failure", f"{error}\n{self._filestore.last_words()}", history=self._history)) from error
 
     def _run_step(self, step):
         self._history.append(step)
         self._transaction = [step] if self._theirs.is_idle else [*self._transaction, step]
-        is_outside_session = step == steps.CHECK or steps.annotation(step, "slot") or steps.annotation(step, "api")
+        is_outside_session = step in (steps.CHECK, steps.SWITCH) or steps.annotation(step, "slot") or steps.annotation(step, "api")
         if is_outside_session and not self._theirs.is_idle:
             # Only shrinking can put such a step into a transaction, for whose locks it would then wait.
             return
         if step == steps.CHECK:
             self._compare_state()
+        elif step == steps.SWITCH:
+            self._ours, self._theirs = next(self._turns)
         elif plugin := steps.annotation(step, "slot"):
             self._slots = [state.Slot(server.observer, plugin) for server in (self._filestore, self._postgres)]
         else:
@@ -79,7 +96,8 @@ class _Run:
     def _compare_statement(self, step):
         ours = self._ours.run_step(step)
         theirs = self._theirs.run_step(step)
-        self._has_failed_since_alignment |= theirs.state is not None or "exception when" in step
+        has_handled_error = HANDLED in self._ours.traces and HANDLED in self._theirs.traces
+        self._has_failed_since_alignment |= has_handled_error or may_have_computed_rows(theirs)
         if ours.state != theirs.state:
             self._explain("outcome", ours, theirs)
         elif ours.state is None:
@@ -87,7 +105,9 @@ class _Run:
                 self._explain("tag", ours, theirs)
             if ours.names != theirs.names or any(surplus(ours.rows, theirs.rows)):
                 self._explain("rows", ours, theirs)
-            self._compare_sets("traces", self._ours.traces, self._theirs.traces)
+            if built_in_types(ours) != built_in_types(theirs):
+                self._explain("types of the result", ours.types, theirs.types)
+            self._compare_sets("traces of a handled error" if has_handled_error else "traces", self._ours.traces, self._theirs.traces)
 
     def _compare_call(self, step):
         ours = self._filestore.call(step)
@@ -119,8 +139,18 @@ class _Run:
                 self._explain(f"catalog of {part}", *([row for row in rows if row[0] == name] for rows in (only_ours, only_theirs)))
         self._compare_sets("table contents", *(state.contents(*side) for side in sides))
         # Rows that equal PostgreSQL's need no check of their constraints.
-        for name, evidence in integrity.index_problems(*sides[0]):
+        self._report(integrity.index_problems(*sides[0]))
+
+    def _report(self, problems):
+        for name, evidence in integrity.without_intended(problems, self._history):
             self._explain(name, evidence, ())
+
+    def _verify_accepted_step(self):
+        """Commits a step that only FileStore has accepted. A rule may excuse that, but never any damage that it does."""
+        self._ours.run("commit")
+        self._history += ["commit", steps.CHECK]
+        observer = self._filestore.observer
+        self._report(integrity.problems(observer, state.Objects(observer)) + self._filestore.damage())
 
     def _compare_sets(self, aspect, ours, theirs):
         only_ours, only_theirs = surplus(ours, theirs)
@@ -129,7 +159,7 @@ class _Run:
 
     def _explain(self, aspect, ours, theirs):
         """Returns if the program can continue."""
-        difference = Difference(aspect, ours, theirs, list(self._history), list(self._transaction))
+        difference = Difference(aspect, ours, theirs, list(self._history), list(self._transaction), self._postgres.observer.rows)
         rule = next((rule for rule in self._rules if rule.applies(difference)), None)
         if rule is None:
             raise Found(difference)
@@ -137,4 +167,7 @@ class _Run:
         # Two errors have the same effect, whatever their SQLSTATEs are.
         have_both_failed = aspect == "outcome" and all(difference.states)
         if rule.remedy is not Remedy.NONE and not (have_both_failed and rule.remedy is Remedy.OMIT_STEP):
-            raise _Explained(rule.remedy, len(self._history) - 1)
+            position = len(self._history) - 1
+            if difference.states[:1] == (None,):
+                self._verify_accepted_step()
+            raise _Explained(rule.remedy, position)

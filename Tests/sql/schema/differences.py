@@ -24,6 +24,8 @@ class Difference:
     history: list = field(default_factory=list)
     # The steps of the transaction to which that step belongs, including itself.
     transaction: list = field(default_factory=list)
+    # Returns the rows of a query on PostgreSQL's committed state. Only rules may call it, because the program then continues.
+    ask: Callable | None = None
 
     @property
     def step(self):

@@ -27,7 +27,11 @@ def refuses(difference, *messages):
 @rule(Remedy.NONE)
 def order_of_errors_in_rows(difference):
     """The rows violate several rules, and the first error depends on the order of rows and checks."""
-    return bool(difference.states) and is_row_error(difference.ours) and is_row_error(difference.theirs)
+    if not difference.states or not is_row_error(difference.ours) or not is_row_error(difference.theirs):
+        return False
+    # A policy must reject a single row before a conflict can reveal a hidden one.
+    is_single_row = difference.step_has("^insert .* values ") and not difference.step_has(r"\), \(")
+    return not (is_single_row and difference.states in (("23505", "42501"), ("23P01", "42501")))
 
 
 @rule(Remedy.OMIT_STEP)
@@ -42,19 +46,22 @@ def time_at_which_an_arbiter_is_rejected(difference):
 def order_of_errors_in_a_definition(difference):
     """A schema change violates several rules, and the servers check them in different orders."""
     is_invalid = [bool(state) and state.startswith(DEFINITION_ERRORS + ROW_ERRORS) for state in difference.states]
+    # The rows must not be examined for a role that may not make the change.
+    if is_invalid == [True, True] and is_row_error(difference.ours) and difference.theirs.state == "42501":
+        return False
     return is_invalid == [True, True] and difference.step_has("^(create|alter|drop|truncate|refresh) ")
 
 
 @rule(Remedy.NONE)
 def order_of_a_missing_privilege_and_another_error(difference):
     """The statement would fail for another reason even with the privilege."""
-    return "42501" in difference.states and all(state and state.startswith(DEFINITION_ERRORS) for state in difference.states)
+    return "42501" in difference.states and all(state and state.startswith((*DEFINITION_ERRORS, "25006")) for state in difference.states)
 
 
 @rule(Remedy.NONE)
 def calls_before_a_handled_error(difference):
     """A statement computes several rows at once, so one that fails can have called other functions."""
-    return difference.aspect == "traces" and difference.step_has("exception when")
+    return difference.aspect == "traces of a handled error"
 
 
 @rule(Remedy.OMIT_STEP)
@@ -114,6 +121,24 @@ def type_of_a_copied_identity(difference):
     return difference.symptom() == "catalog of sequences, property 1" and difference.history_has(r"like .*including (identity|all)")
 
 
+@rule(Remedy.OMIT_STEP)
+def validation_under_forced_row_security(difference):
+    """PostgreSQL validates a foreign key only for the rows that the policies show to the table's owner, and so accepts orphans."""
+    if difference.states != ("23503", None) or not difference.step_has("^alter table .*(foreign key|references|validate|tach partition)"):
+        return False
+    return difference.history_has("(?<!no) force row level security") and difference.history_has("set (local )?role u")
+
+
+@rule(Remedy.END)
+def foreign_key_to_a_detached_partition(difference):
+    """DETACH PARTITION makes PostgreSQL 15 drop the inherited copies of a foreign key that refers to that very partition."""
+    if difference.symptom() != "catalog of constraints, surplus object":
+        return False
+    _, definition, *_, is_inherited, _ = difference.ours[0]
+    referenced = re.search(r"REFERENCES (\S+)\(", definition)
+    return bool(referenced) and is_inherited == "t" and difference.history_has(rf"detach partition {referenced[1]}\b")
+
+
 @rule(Remedy.END)
 def internal_error_in_postgresql(difference):
     """There is nothing to compare with."""
@@ -150,8 +175,8 @@ def exclusion_at_the_end_of_the_statement(difference):
 
 @rule(Remedy.OMIT_STEP)
 def privileges_for_the_check_of_a_foreign_key(difference):
-    """The check of a foreign key needs no privilege, whereas PostgreSQL runs it as a query of the table's owner (Docs/SQL.md)."""
-    return difference.states[1:] == ("42501",) and "FOR KEY SHARE OF x" in difference.theirs.context
+    """The check of a foreign key needs no privilege, whereas PostgreSQL runs it as an ordinary query (Docs/SQL.md)."""
+    return difference.states[1:] == ("42501",) and re.search(r'SQL statement "(SELECT 1 FROM .* FOR KEY SHARE OF x|SELECT fk\.)', difference.theirs.context)
 
 
 @rule(Remedy.OMIT_STEP)
@@ -178,7 +203,15 @@ def partition_without_a_replica_identity(difference):
 @rule(Remedy.NONE)
 def cursor_across_a_change_of_a_type(difference):
     """A cursor computes its remaining rows before a schema change (Docs/SQL.md), so they have the old attributes and labels."""
-    return difference.aspect == "rows" and difference.step_has("^fetch") and difference.history_has("^alter type .* (attribute|rename value)")
+    if difference.aspect != "rows" or not difference.step_has("^fetch") or difference.ours.tag != difference.theirs.tag:
+        return False
+    return difference.history_has("^alter type .* (attribute|rename value)")
+
+
+@rule(Remedy.OMIT_STEP)
+def check_option_on_a_computed_view(difference):
+    """A view with aggregates or only computed columns can have a check option, and is not writable (Docs/SQL/Triggers.md)."""
+    return difference.states == (None, "0A000") and "WITH CHECK OPTION is supported only" in difference.theirs.message
 
 
 # -- features that FileStore refuses
@@ -230,17 +263,6 @@ def two_changes_of_one_type(difference):
 
 
 @rule(Remedy.NONE)
-def default_privileges_written_out(difference):
-    """One server lists the default privileges of an object, and the other has null, which means the same."""
-    if difference.aspect == "catalog of privileges":
-        return all(re.fullmatch(r"\{(\w+)=(arwdDxt|rwU)/\1\}", privileges) for _, privileges in difference.ours + difference.theirs)
-    if difference.aspect in ("catalog of routines", "catalog of types") and difference.ours and difference.theirs:
-        written_out = [None if re.fullmatch(r"\{=([XU])/(\w+),\2=\1/\2\}", value or "") else value for value in difference.theirs[0]]
-        return list(difference.ours[0]) == written_out
-    return False
-
-
-@rule(Remedy.NONE)
 def printed_form_of_an_expression(difference):
     """FileStore omits the cast from a domain to its base type, and qualifies the columns of a policy that has a subquery."""
     if not difference.aspect.startswith("catalog") or not difference.ours or not difference.theirs:
@@ -278,13 +300,27 @@ def rewrite_and_write_in_one_transaction(difference):
 @rule(Remedy.NONE)
 def writes_before_a_table_is_published(difference):
     """The earlier writes of a transaction that publishes a table, or attaches it to a published one, can be sent too (Docs/SQL/Publications.md)."""
-    return difference.aspect == "slot" and len(difference.transaction) > 1 and difference.transaction_has("^alter publication|attach partition|set schema")
+    if difference.aspect != "slot" or difference.theirs or len(difference.transaction) == 1:
+        return False
+    return difference.transaction_has("^alter publication|attach partition|set schema")
+
+
+@rule(Remedy.NONE)
+def writes_before_a_typed_table_is_truncated(difference):
+    """TRUNCATE gives a published table in the typed format new storage, which counts as a rewrite (Docs/SQL/Replication-slots.md)."""
+    if difference.aspect != "slot" or difference.ours or not difference.transaction_has("^truncate"):
+        return False
+    names = {table_of(change).split(".")[-1] for change in difference.theirs if "TRUNCATE" not in change}
+    return bool(names) and all(difference.history_has(rf'api POST /v1/tables {{"name": "{name}"') for name in names)
 
 
 @rule(Remedy.NONE)
 def changes_of_a_dropped_table(difference):
     """A slot returns none of the changes of a table that the same transaction drops (Docs/SQL/Replication-slots.md)."""
-    return difference.aspect == "slot" and not difference.ours and difference.transaction_has("^drop (table|schema|owned|type)")
+    if difference.aspect != "slot" or difference.ours or not difference.transaction_has("^drop (table|schema|owned|type)"):
+        return False
+    return all(kind_of_table(difference, change) is None or difference.transaction_has(rf"(create table|rename to) (\w+\.)?{table_of(change).split('.')[-1]}\b")
+               for change in difference.theirs)
 
 
 @rule(Remedy.NONE)
@@ -292,8 +328,13 @@ def truncation_of_a_partitioned_table(difference):
     """The truncation of a partitioned table names only its leaves (Docs/SQL/Output-plugins.md)."""
     if difference.aspect != "slot" or difference.ours or not difference.history_has("slot test_decoding") or not difference.history_has("partition by"):
         return False
-    return all("TRUNCATE" in change for change in difference.theirs)
+    return all("TRUNCATE" in change and kind_of_table(difference, change) in ("p", None) for change in difference.theirs)
 
 
 def table_of(change):
-    return change.partition(": ")[0]
+    return change.partition(": ")[0].removeprefix("table ")
+
+
+def kind_of_table(difference, change):
+    """Returns the `relkind` of the table that now has the name in a change, or None."""
+    return difference.ask(f"select (select relkind from pg_class where oid = to_regclass('{table_of(change)}'))")[0][0]

@@ -17,6 +17,9 @@ end $$;
 
 create function tester.twice(value bigint) returns bigint language plpgsql immutable as $$ begin return value * 2; end $$;
 
+-- Returns a text that FileStore stores outside its row.
+create function tester.large(variant int) returns text language sql immutable return repeat(variant::text || 'x', 40000);
+
 -- Reports a trigger's variables. The arguments choose what else it does.
 create function tester.trace() returns trigger language plpgsql as $$
 declare

@@ -4,39 +4,47 @@ PostgreSQL runs each candidate step. The generator reads the resulting catalog t
 candidates that fail or change no row. The program is run from its start afterwards, so discarded candidates leave no trace.
 """
 
+import functools
 import random
 
 from . import ledger, steps
 from .catalog import Catalog
 from .choices import FEATURES, Choices, Inapplicable
-from .operations import OPERATIONS, hierarchies, objects, row_api, tables, writes
+from .operations import OPERATIONS, access, hierarchies, objects, row_api, tables, triggers, writes
 from .operations.registry import Purpose
 
 # The weights of the purposes in one session, and in concurrent transactions.
 WORKING = {Purpose.BUILD: 1.2, Purpose.CHANGE: 3.5, Purpose.ROWS: 5, Purpose.SESSION: 1}
 CONTENDING = {Purpose.BUILD: 0.5, Purpose.CHANGE: 1, Purpose.ROWS: 8, Purpose.SESSION: 0.5}
 # A program has each feature with the probability 0.5, except for those that many others need, and those that exclude others.
-ODDS = {"transactions": 0.85, "foreign keys": 0.7, "partitions": 0.65, "deferral": 0.6, "policies": 0.3, "temporary": 0.25, "row API": 0.35}
+ODDS = {"transactions": 0.85, "foreign keys": 0.7, "partitions": 0.65, "deferral": 0.6, "policies": 0.3, "temporary": 0.25, "row API": 0.35,
+        "many rows": 0.04, "large values": 0.06, "sharding": 0.15, "extended protocol": 0.3}
 # The ledger cannot account for rows that an observer does not see. Rights belong to the comparison with PostgreSQL.
-FEATURES_OF_ONE_SESSION = {"temporary", "slots", "roles", "policies", "cursors", "prepared"}
+FEATURES_OF_ONE_SESSION = {"temporary", "slots", "roles", "policies", "cursors", "prepared", "extended protocol", "many rows"}
 # The SQLSTATEs, or their classes, that depend on the rows, the rights or the session. Other errors are mostly trivial.
 NOTABLE_ERRORS = ("23", "44", "2B", "55", "42501", "P0")
+PLANNED = ("select", "insert", "update", "delete", "merge", "with")
 TRANSACTION_CONTROL = ("begin", "commit", "rollback", "savepoint", "release")
 
 
 class Generator:
-    """Makes one program, on a session of PostgreSQL in an empty database."""
+    """Makes one program, on two sessions of PostgreSQL in an empty database."""
 
-    def __init__(self, connection, seed, sessions):
-        self._connection = connection
+    def __init__(self, connections, seed, sessions):
+        self._connection, self._other_connection = connections
         self._sessions = sessions
         self._random = random.Random(f"{seed} {sessions}")
         features = {name for name in FEATURES if self._random.random() < ODDS.get(name, 0.5)}
         if "policies" in features:
             features.add("roles")
+        if "sharding" in features:
+            features.discard("colocation")
+        # A session's temporary objects do not hold back the schema changes of others (Docs/SQL/Temporary-tables.md).
+        if "temporary" in features:
+            features.discard("alternating sessions")
         features = features | {"one session"} if sessions == 1 else features - FEATURES_OF_ONE_SESSION | {"trail"}
         self._choose = Choices(self._random, features)
-        self._choose.catalog = Catalog(connection)
+        self._choose.catalog = Catalog(self._connection)
         # Each program also favors some operations, so that it repeats them.
         self._weights = {one: one.weight * self._random.choice((0.3, 1, 1, 3)) for one in OPERATIONS if features.issuperset(one.features)}
         self._tolerance = self._random.choice((0.15, 0.3, 0.6))
@@ -45,7 +53,7 @@ class Generator:
     def program(self):
         self._prepare_database()
         self._build_schema()
-        length = len(self._program) + self._random.randint(30, 60)
+        length = len(self._program) + self._random.randint(40, 90)
         if self._sessions == 1:
             self._work(length)
         else:
@@ -72,7 +80,9 @@ class Generator:
 
     def _build_schema(self):
         choose = self._choose
-        for feature, make in ("domains", objects.create_domain), ("enums", objects.create_enum), ("composites", objects.create_composite):
+        first = {"domains": objects.create_domain, "enums": objects.create_enum, "composites": objects.create_composite,
+                 "stored code": triggers.create_immutable_function}
+        for feature, make in first.items():
             if choose.chance(0.6, feature):
                 self._add(lambda: make)
         for _ in range(choose.one(2, 2, 3)):
@@ -93,14 +103,24 @@ class Generator:
     def _work(self, length):
         choose = self._choose
         while len(self._program) < length:
-            if choose.chance(0.45, "transactions"):
+            if choose.chance(0.15, "roles"):
+                self._probe_rights()
+            elif choose.chance(0.45, "transactions"):
                 self._transaction(WORKING, self._random.randint(2, 9))
             elif not self._add(lambda: self._draw(WORKING)):
                 break
+            if choose.chance(0.3, "alternating sessions"):
+                self._switch()
             if choose.chance(0.03):
                 self._program.append(steps.CHECK)
         # The final check runs in another session, which cannot see these tables.
         self._keep(*(f"table {table.name}" for table in choose.catalog.of_kind("r") if table.is_temporary))
+
+    def _switch(self):
+        """Continues in the other session, whose cached plans and definitions may be out of date."""
+        self._program.append(steps.SWITCH)
+        self._connection, self._other_connection = self._other_connection, self._connection
+        self._choose.catalog = Catalog(self._connection)
 
     def _transaction(self, mix, length, first=None):
         choose = self._choose
@@ -120,7 +140,24 @@ class Generator:
                 self._add_undone(mix)
             else:
                 self._add(lambda: self._draw(mix))
+        if choose.chance(0.05, "one session"):
+            self._keep(f"{choose.one('commit', 'rollback')} and chain")
+            self._add(lambda: self._draw(mix))
         self._keep("rollback" if choose.chance(0.12) else "commit")
+
+    def _probe_rights(self):
+        """Changes the rights on some objects, and lets a role work with them. A hole shows only in a step that PostgreSQL denies, so these stay."""
+        choose = self._choose
+        role = choose.role()
+        self._keep("begin", "set local role none")
+        for _ in range(choose.one(1, 2, 3)):
+            self._add(lambda: functools.partial(access.change_rights_of, role=role), tolerance=0, attempts=5)
+        self._keep(f"set local role {role}")
+        for _ in range(self._random.randint(2, 6)):
+            if self._connection.has_failed:
+                break
+            self._add(lambda: self._draw(WORKING), keeps_denials=True)
+        self._keep("rollback" if choose.chance(0.6) else "commit")
 
     def _add_undone(self, mix):
         """Adds steps that a rollback to a savepoint undoes. Sometimes it tries them again, as an application would."""
@@ -183,7 +220,7 @@ class Generator:
         candidates = [one for one in self._weights if one.purpose is purpose]
         return self._random.choices(candidates, [self._weights[one] for one in candidates])[0].make
 
-    def _add(self, draw, tolerance=None, attempts=30):
+    def _add(self, draw, tolerance=None, attempts=30, keeps_denials=False):
         """Tries the operations that `draw` returns until a step is kept. Returns false if none was."""
         for _ in range(attempts):
             try:
@@ -192,13 +229,15 @@ class Generator:
                 continue
             start = len(self._program)
             for step in [made] if isinstance(made, str) else made:
-                if not self._try(step, self._tolerance if tolerance is None else tolerance):
+                if step.startswith(PLANNED) and self._choose.chance(0.5, "extended protocol"):
+                    step += " /*extended*/"
+                if not self._try(step, self._tolerance if tolerance is None else tolerance, keeps_denials):
                     break
             if len(self._program) > start:
                 return True
         return False
 
-    def _try(self, step, tolerance):
+    def _try(self, step, tolerance, keeps_denials):
         """Runs a candidate, and decides whether the program keeps it. Returns whether the candidate was kept and has succeeded."""
         choose = self._choose
         if step.startswith("set ") and step in self._program[-8:]:
@@ -214,9 +253,12 @@ class Generator:
             self._program.append(step)
             if is_write or step.startswith("select"):
                 choose.history.append(step)
-            else:
+            if not is_write and not result.names:
                 choose.catalog = Catalog(self._connection)
             return True
+        if keeps_denials and result.state == "42501" and choose.chance(0.15 if "must be owner" in result.message else 0.8):
+            self._program += ["savepoint failing", step, "rollback to failing"]
+            return False
         if not choose.chance(tolerance if result.state.startswith(NOTABLE_ERRORS) else tolerance / 3):
             return False
         if not choose.in_transaction:

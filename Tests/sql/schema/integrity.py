@@ -17,6 +17,16 @@ def index_problems(session, objects):
         return list(_indexes(session, objects))
 
 
+def without_intended(found, history):
+    """Omits the violations that a program has allowed. In PostgreSQL, triggers check foreign keys and deferrable constraints."""
+    if not any(re.search("session_replication_role = replica|disable trigger all", step) for step in history):
+        return found
+    allowed = ["orphan", "foreign-key"]
+    if any(re.search("(unique|primary key|exclude) .*deferrable", step) for step in history):
+        allowed += ["duplicate key", "violated exclusion", "unique", "exclusion"]
+    return [(name, evidence) for name, evidence in found if name not in allowed]
+
+
 @contextlib.contextmanager
 def _without_indexes(session):
     session.require("set enable_indexscan = off; set enable_result_cache = off")

@@ -58,6 +58,8 @@ class _Run:
                 if step != steps.CHECK or self._history[-1:] != [step]:
                     self._history.append(step)
                     self._run_step(step)
+            for problem in self._filestore.damage():
+                self._explain(*problem)
         except (ConnectionError, RuntimeError) as error:
             raise Found(Difference("failure", f"{error}\n{self._filestore.last_words()}", history=self._history)) from error
         except _Explained:

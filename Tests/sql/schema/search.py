@@ -27,8 +27,8 @@ class Testbed(contextlib.ExitStack):
         self._filestore = None
 
     def generate(self, seed):
-        with self._reference().session() as session:
-            return Generator(session, seed, self._sessions).program()
+        with self._reference().sessions() as connections:
+            return Generator(connections, seed, self._sessions).program()
 
     def run(self, program):
         """Returns the program's `Outcome`."""

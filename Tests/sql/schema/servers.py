@@ -1,16 +1,20 @@
 """One FileStore cluster and one PostgreSQL server, which many programs use one after another."""
 
 import contextlib
+import dataclasses
+import functools
 import itertools
+import json
 import os
 import select
+import subprocess
 from pathlib import Path
 
 import postgres
 import psycopg
 import reference
 from client import Connections
-from cluster import Cluster, free_ports
+from cluster import FSCLUSTER, Cluster, free_ports
 from connection import Connection, Result, decoded
 from psycopg import pq
 
@@ -19,9 +23,23 @@ from . import steps
 HERE = Path(__file__).parent
 # Background work would make a program's outcome depend on time.
 NODE_SETTINGS = {"FILESTORED_BUSY_POLL": "off", "FILESTORED_CORES": "1", "FILESTORED_AUTO_ANALYZE": "off", "FILESTORED_BALANCE": "off",
-                 "FILESTORED_MEMORY": "1GiB", "FILESTORED_HISTORY_RETENTION": "10s", "FILESTORED_CHANGE_RETENTION": "10s"}
+                 "FILESTORED_MEMORY": "1GiB", "FILESTORED_HISTORY_RETENTION": "10s", "FILESTORED_CHANGE_RETENTION": "10s",
+                 "FS_TEST_FATAL_TRAPS": "on", "FS_TEST_VALIDATION": "on"}
 POSTGRES_OPTIONS = "-c wal_level=logical -c autovacuum=off -c full_page_writes=off -c deadlock_timeout=20ms -c log_min_messages=fatal"
 PROGRAMS_BETWEEN_VACUUMS = 25
+RESET_PUBLIC = "drop schema public cascade; create schema public; grant usage on schema public to public"
+# Returns the statements that remove what a program has left outside the schema `public`.
+LEFTOVERS = r"""
+    select format('drop publication %I', pubname) from pg_publication
+    union all select format('drop schema %I cascade', nspname) from pg_namespace where nspname ~ '^(s\d+|bank)$'
+    union all select 'revoke u1 from u2' where pg_has_role('u2', 'u1', 'member')
+    union all select format('alter role %I inherit nobypassrls', rolname) from pg_roles where rolname in ('u1', 'u2') and (rolbypassrls or not rolinherit)
+    union all select 'delete from tester.log' where exists (select from tester.log)
+    union all select format('alter default privileges for role %I %s', defaclrole::regrole, case defaclobjtype
+        when 'f' then 'grant execute on functions to public'
+        else format('revoke all on %s from %s', case defaclobjtype when 'r' then 'tables' else 'sequences' end,
+                    replace('u1, u2, public', defaclrole::regrole || ', ', '')) end)
+      from pg_default_acl where defaclnamespace = 0"""
 
 
 class Session(Connection):
@@ -47,7 +65,28 @@ class Session(Connection):
 
     def run_step(self, step):
         self.traces = []
+        if " to stdout" in step:
+            return self._copy_out(self.dialect(step))
+        if steps.annotation(step, "extended") is not None:
+            return self._run_extended(step)
         return self.run(self.dialect(step), copy_data=steps.copy_data(step))
+
+    def _run_extended(self, step):
+        text, values = steps.with_parameters(self.dialect(step))
+        result = self.connection.exec_params(text.encode(), [value.encode() for value in values])
+        if self.connection.status != pq.ConnStatus.OK:
+            raise ConnectionError(f"the connection was lost in: {step}")
+        return decoded(result)
+
+    def _copy_out(self, statement):
+        result = self.connection.exec_(statement.encode())
+        if result.status != pq.ExecStatus.COPY_OUT:
+            return decoded(result)
+        lines = []
+        while line := bytes(self.connection.get_copy_data(0)[1]):
+            lines.append((line.decode(),))
+        *_, result = iter(self.connection.get_result, None)
+        return dataclasses.replace(decoded(result), rows=tuple(lines))
 
     def probe(self, step):
         """Runs a step so that its failure does not abort the transaction."""
@@ -97,29 +136,15 @@ class Server:
         self._dialect = dialect
         self.observer = self.connect()
         self.observer.require((HERE / "fixtures.sql").read_text())
-        self._reset_public()
+        self.observer.require(RESET_PUBLIC)
 
     def connect(self, node=1):
         return Session(self._settings[node - 1], self._dialect)
 
-    def _reset_public(self):
-        self.observer.require("drop schema public cascade; create schema public; grant usage on schema public to public")
-
     def clear(self):
-        """Removes everything that a program has left."""
-        observer = self.observer
-        leftovers = observer.rows(r"""
-            select format('select pg_drop_replication_slot(%L)', slot_name) from pg_replication_slots
-            union all select format('drop publication %I', pubname) from pg_publication
-            union all select format('drop schema %I cascade', nspname) from pg_namespace where nspname ~ '^s\d+$'
-            union all select 'revoke u1 from u2' where pg_has_role('u2', 'u1', 'member')
-            union all select 'delete from tester.log' where exists (select from tester.log)
-            union all select distinct format('alter default privileges revoke all on %s from u1, public', kind)
-              from pg_default_acl, unnest('{tables,sequences}'::text[]) kind""")
-        for (statement,) in leftovers:
-            observer.require(statement)
-        observer.require("drop schema if exists bank cascade")
-        self._reset_public()
+        """Removes everything that a program has left. It uses one transaction, because each one that revokes a right waits."""
+        self.observer.require("select pg_drop_replication_slot(slot_name) from pg_replication_slots")
+        self.observer.require("; ".join([*(statement for (statement,) in self.observer.rows(LEFTOVERS)), RESET_PUBLIC]))
 
 
 class Postgres(Server):
@@ -127,23 +152,29 @@ class Postgres(Server):
         super().__init__([reference.start(add_cleanup, options=POSTGRES_OPTIONS)], steps.for_postgres)
         self.observer.require((HERE / "catalog.sql").read_text())
         self._clearings = itertools.count(1)
-        self._session = self.connect()
+        self._sessions = [self.connect(), self.connect()]
 
     @contextlib.contextmanager
-    def session(self):
-        """Yields a session in an empty database. The connection is reused, because a new backend must first fill its caches."""
+    def sessions(self):
+        """Yields two sessions in an empty database. The connections are reused, because a new backend must first fill its caches."""
         self.clear()
         if next(self._clearings) % PROGRAMS_BETWEEN_VACUUMS == 0:
             self.observer.require("vacuum")
         try:
-            yield self._session
+            yield self._sessions
         finally:
-            self._session.run("rollback")
-            self._session.require("close all; reset role; reset all; deallocate all; discard temp; discard sequences")
+            for session in self._sessions:
+                session.run("rollback")
+                session.require("close all; reset session authorization; reset role; reset all; deallocate all; discard temp; discard sequences")
 
     def call(self, step):
         """Runs the statement that is equivalent to a call of the row API."""
         return self.observer.run_step(step)
+
+
+@functools.cache
+def has_check_command():
+    return " 1.2." not in subprocess.run([FSCLUSTER, "--version"], capture_output=True, text=True, check=True).stdout
 
 
 class FileStore(Server):
@@ -151,6 +182,8 @@ class FileStore(Server):
         self.nodes = list(range(1, nodes + 1))
         self.cluster = Cluster("tester", ports=free_ports(nodes))
         add_cleanup(self._destroy)
+        # Programs may leave orphans on purpose. `damage` knows when they have.
+        self.cluster.is_damaged = True
         self.cluster.token = self.cluster.make_token("admin", seconds=30 * 86400)
         self.cluster.settings = dict.fromkeys(self.nodes, NODE_SETTINGS)
         self.cluster.start(*self.nodes)
@@ -180,6 +213,16 @@ class FileStore(Server):
         headers = {"authorization": f"Bearer {self.cluster.token}", "fs-timeout-ms": "60000"}
         response = self._http.request(self.nodes[0], method, path, None if body == "null" else body.encode(), headers)
         return Result(response.code, response.json["detail"] if response.code else "")
+
+    def damage(self):
+        """Returns the problems that `fscluster check` finds, as pairs of a kind and a text. Release 1.2 lacks that command."""
+        if not has_check_command():
+            return []
+        done = subprocess.run([FSCLUSTER, "check", "--json", "--directory", self.cluster.path], capture_output=True, text=True, timeout=300)
+        if not done.stdout:
+            raise RuntimeError(f"fscluster check has failed: {done.stderr}")
+        # Programs insert explicit keys without advancing the sequences.
+        return [(problem["kind"], json.dumps(problem)) for problem in json.loads(done.stdout)["problems"] if problem["kind"] != "sequence"]
 
     def last_words(self):
         """Returns the lines of the nodes' logs that explain a lost connection."""

@@ -13,8 +13,9 @@ CATALOG_QUERIES = {
           relforcerowsecurity, relreplident, relispopulated, reloptions, relchecks, reloftype::regtype, obj_description(oid, 'pg_class')
         from pg_class where relnamespace in ({spaces})""",
     "privileges": """
-        select oid::regclass, array(select item::text from unnest(relacl) item order by 1) from pg_class
-        where relnamespace in ({spaces}) and relkind <> 'i' and relacl is not null""",
+        select oid::regclass,
+          array(select item::text from unnest(coalesce(relacl, acldefault(case relkind when 'S' then 's' else 'r' end::"char", relowner))) item order by 1)
+        from pg_class where relnamespace in ({spaces}) and relkind in ('r', 'p', 'v', 'm', 'S')""",
     "columns": """
         select attrelid::regclass || ' ' || attname, attnum, format_type(atttypid, atttypmod), attnotnull, attidentity, attgenerated, attislocal,
           attinhcount, pg_get_expr(adbin, adrelid), array(select item::text from unnest(attacl) item order by 1), attstattarget, attoptions,
@@ -23,7 +24,7 @@ CATALOG_QUERIES = {
         where attrelid in ({relations}) and attnum > 0 and not attisdropped""",
     "constraints": """
         select conrelid::regclass || ' ' || contypid::regtype || ' ' || conname, pg_get_constraintdef(oid), convalidated, conislocal, coninhcount,
-          conparentid <> 0
+          conparentid <> 0, obj_description(oid, 'pg_constraint')
         from pg_constraint k where connamespace in ({spaces})
           and not exists (select from pg_constraint p where p.oid = k.conparentid and p.conrelid = k.conrelid)""",
     "indexes": """
@@ -31,7 +32,7 @@ CATALOG_QUERIES = {
         from pg_index where indrelid in ({relations})""",
     "parents": "select inhrelid::regclass || ' ' || inhparent::regclass from pg_inherits where inhrelid in ({relations}, {indexes})",
     "triggers": """
-        select tgrelid::regclass || ' ' || tgname, pg_get_triggerdef(oid), tgenabled, tgparentid <> 0
+        select tgrelid::regclass || ' ' || tgname, pg_get_triggerdef(oid), tgenabled, tgparentid <> 0, obj_description(oid, 'pg_trigger')
         from pg_trigger where not tgisinternal and tgrelid in ({relations})""",
     "policies": "select tablename || ' ' || policyname, permissive, roles, cmd, qual, with_check from pg_policies where schemaname !~ '^pg_temp'",
     "views": "select oid::regclass, pg_get_viewdef(oid) from pg_class where relnamespace in ({spaces}) and relkind in ('v', 'm')",
@@ -39,17 +40,31 @@ CATALOG_QUERIES = {
         select schemaname || '.' || sequencename, data_type, start_value, min_value, max_value, increment_by, cycle, last_value
         from pg_sequences where schemaname !~ '^pg_temp'""",
     "types": """
-        select t.oid::regtype, typtype, typowner::regrole, typnotnull, typdefault, typacl::text,
+        select t.oid::regtype, typtype, typowner::regrole, typnotnull, typdefault, obj_description(t.oid, 'pg_type'),
+          array(select item::text from unnest(coalesce(typacl, acldefault('T', typowner))) item order by 1),
           array(select enumlabel from pg_enum where enumtypid = t.oid order by enumsortorder)
         from pg_type t where typnamespace in ({spaces}) and typname ~ '^y'""",
-    "routines": "select oid::regproc, proowner::regrole, prosecdef, proacl::text from pg_proc where pronamespace in ({spaces})",
+    "routines": """
+        select oid::regproc, proowner::regrole, prosecdef, provolatile, proconfig, obj_description(oid, 'pg_proc'),
+          array(select item::text from unnest(coalesce(proacl, acldefault('f', proowner))) item order by 1)
+        from pg_proc where pronamespace in ({spaces})""",
+    "schemas": """
+        select nspname, nspowner::regrole, array(select item::text from unnest(coalesce(nspacl, acldefault('n', nspowner))) item order by 1)
+        from pg_namespace where oid in ({spaces})""",
+    "default privileges": """
+        select defaclrole::regrole || ' ' || defaclnamespace::regnamespace || ' ' || defaclobjtype::text, array(select item::text from unnest(defaclacl) item order by 1)
+        from pg_default_acl""",
+    "owners of sequences": """
+        select objid::regclass, refobjid::regclass, refobjsubid, deptype from pg_depend
+        where objid in ({sequences}) and classid = 'pg_class'::regclass and refclassid = 'pg_class'::regclass""",
     "statistics": "select stxnamespace::regnamespace || '.' || stxname, stxrelid::regclass, stxkeys::text, stxowner::regrole from pg_statistic_ext",
     "publications": "select pubname || ' ' || schemaname || '.' || tablename, attnames, rowfilter from pg_publication_tables",
 }
 # A query is left out unless a step of the program matches its pattern, because most programs have no such objects.
 _NEEDED_AFTER = {
-    "privileges": "grant|revoke", "triggers": "trigger", "policies": "policy", "views": "view", "sequences": "serial|identity|sequence",
-    "types": "create (type|domain)", "routines": "function", "statistics": "statistics", "publications": "alter publication"}
+    "privileges": "grant|revoke|owner to", "triggers": "trigger", "policies": "policy", "views": "view", "sequences": "serial|identity|sequence",
+    "types": "create (type|domain)", "routines": "function|procedure", "statistics": "statistics", "publications": "alter publication",
+    "schemas": "on schema|alter schema|owned by u", "default privileges": "default privileges", "owners of sequences": "serial|identity|sequence"}
 
 
 class Objects:
@@ -59,6 +74,7 @@ class Objects:
         self.spaces = _oid_list(session.rows(r"select oid from pg_namespace where nspname ~ '^(public|bank|s\d+)$'"))
         rows = session.rows(f"select oid, oid::regclass, relkind, relispopulated from pg_class where relnamespace in ({self.spaces})")
         self.relations = _oid_list(row for row in rows if row[2] in "rpvmc")
+        self.sequences = _oid_list(row for row in rows if row[2] == "S")
         self.indexes = _oid_list(row for row in rows if row[2] in "iI")
         self.stored = {name: kind for _, name, kind, is_populated in sorted(rows, key=lambda row: row[1]) if kind in "rpm" and is_populated == "t"}
 

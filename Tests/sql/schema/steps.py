@@ -3,14 +3,17 @@
     /*filestore TEXT*/          FileStore runs TEXT as a part of the statement.
     /*data ROW|ROW*/            The input of COPY.
     /*api METHOD PATH BODY*/    FileStore gets this call of the row API instead of the statement.
+    /*extended*/                The statement uses the extended protocol, with parameters for some of its constants.
     /*session N*/               The session that runs the step, in a program with several.
     /*slot PLUGIN*/             As a whole step: create a replication slot, and compare its output from now on.
+    /*switch*/                  As a whole step: the other of two sessions runs the following steps. They never overlap.
     /*check*/                   As a whole step: examine the committed state. Every program implicitly ends with this step.
 """
 
 import re
 
 CHECK = "/*check*/"
+SWITCH = "/*switch*/"
 COMMENT = re.compile(r"/\*(\w+) ?(.*?)\*/")
 
 
@@ -25,6 +28,17 @@ def for_postgres(step):
 
 def for_filestore(step):
     return COMMENT.sub(lambda comment: comment[2] if comment[1] == "filestore" else "", step).strip()
+
+
+def with_parameters(statement):
+    """Returns a statement with parameters in place of the numbers that follow an equal sign, and their values."""
+    values = []
+
+    def replace(number):
+        values.append(number[0])
+        return f"${len(values)}"
+
+    return re.sub(r"(?<= = )\d+(?![\w.:])", replace, statement), values
 
 
 def copy_data(step):

@@ -30,6 +30,16 @@ def create_view(choose):
     return f"create or replace view {name}{options} as {view_query(choose)}{check}"
 
 
+@operation(Purpose.CHANGE, 1, "views", "one session")
+def extend_view(choose):
+    """Replaces a view with one that has the same columns and another condition, and perhaps a further column."""
+    view = choose.relation("v")
+    source = choose.relation("rpv", lambda other: other is not view and len(other.named(column.name for column in view.columns)) == len(view.columns))
+    outputs = listed(view.columns) + choose.maybe(f", {choose.pick(source.columns).name} as {tables.unused_column_name(choose, view)}")
+    check = choose.maybe(" with check option", 0.3)
+    return f"create or replace view {view.name} as select {outputs} from {source.name} where {choose.predicate(source.columns, mostly_true=True)}{check}"
+
+
 @operation(Purpose.CHANGE, 1, "views")
 def change_view(choose):
     name = choose.relation("v").name
@@ -44,10 +54,14 @@ def create_materialized_view(choose):
 
 @operation(Purpose.CHANGE, 3, "materialized views")
 def refresh(choose):
-    name = choose.relation("m").name
+    view = choose.relation("m")
+    name = view.name
     if choose.chance(0.15):
         return f"drop materialized view {name}{choose.maybe(' cascade')}"
-    return f"refresh materialized view {choose.maybe('concurrently ', 0.2)}{name}{choose.maybe(' with no data', 0.1)}"
+    if choose.chance(0.2):
+        index = f"create unique index on {name} ({listed(choose.some(view.columns, 3))})"
+        return [*[index] * (not view.indexes), f"refresh materialized view concurrently {name}"]
+    return f"refresh materialized view {name}{choose.maybe(' with no data', 0.1)}"
 
 
 @operation(Purpose.BUILD, 1, "sequences")
@@ -66,7 +80,7 @@ def change_sequence(choose):
 @operation(Purpose.ROWS, 1, "sequences")
 def use_sequence(choose):
     name = choose.pick(choose.catalog.of_kind("S")).name
-    return choose.one(f"select nextval('{name}')", f"select setval('{name}', {choose.one(1, 2, 4)})")
+    return choose.one(f"select nextval('{name}')", f"select setval('{name}', {choose.one(1, 2, 4)})", f"select nextval('{name}') = currval('{name}')")
 
 
 def domain_check(choose, type_name):
@@ -86,6 +100,7 @@ def change_domain(choose):
     changes = [f"add {domain_check(choose, domain.base)}{choose.maybe(' not valid', 0.3)}"] * 2
     changes += ["set not null", "drop not null", f"set default {choose.constant(Column('value', domain.base))}", "drop default"]
     changes += [f"{verb} constraint {name}" for name in domain.constraints[:1] for verb in ("drop", "validate")]
+    changes += [f"rename constraint {name} to {choose.constraint_name()}" for name in domain.constraints[:1]]
     return f"alter domain {domain.name} {choose.pick(changes)}"
 
 

@@ -69,6 +69,12 @@ def set_replication_role(choose):
     return f"set session_replication_role = {choose.one('replica', 'origin')}"
 
 
+@operation(Purpose.SESSION, 0.2, "one session")
+def set_read_only(choose):
+    require_transaction(choose)
+    return "set transaction read only"
+
+
 @operation(Purpose.SESSION, 0.2, "temporary")
 def discard(choose):
     return f"discard {choose.one('temp', 'plans')}"

@@ -21,6 +21,8 @@ def new_table(choose, is_temporary=None):
 def table_options(choose, start):
     if " temp " in start:
         return choose.maybe(f" on commit {choose.one('delete rows', 'drop')}", 0.25)
+    if choose.chance(0.4, "sharding"):
+        return " /*filestore with (partition = 'hash', shards = 2)*/"
     return choose.maybe(f" /*filestore with (colocation = '{choose.one('x', 'y')}')*/", 0.6, "colocation")
 
 
@@ -100,7 +102,7 @@ def create_table_as(choose):
 def drop_table(choose):
     if len(choose.catalog.of_kind("rp")) < 3:
         raise Inapplicable
-    return f"drop table {choose.relation().name}{choose.maybe(' cascade')}"
+    return f"drop table {', '.join(choose.relation().name for _ in range(choose.one(1, 1, 1, 2)))}{choose.maybe(' cascade')}"
 
 
 @operation(Purpose.CHANGE, 2, "truncate")
@@ -120,6 +122,8 @@ def add_column(choose):
     definition = column_definition(choose, column, table.columns)
     if choose.chance(0.15, "unique"):
         definition += " unique" + constraints.deferral(choose)
+    elif not table.keys("p") and choose.chance(0.15):
+        definition += " primary key"
     elif choose.chance(0.2, "foreign keys"):
         definition += f" constraint {choose.constraint_name()} references {choose.relation().name}{constraints.actions(choose)}{constraints.deferral(choose)}"
     step = alter(choose, table, f"add column {definition}")
@@ -193,6 +197,23 @@ def move_table(choose):
     move = choose.one("set (colocation = 'x')", "set (colocation = 'y')", "reset (colocation)")
     # SET WITHOUT OIDS has no effect, but makes PostgreSQL check the same conditions.
     return f"alter table {table.name} /*filestore {move},*/ set without oids"
+
+
+@operation(Purpose.CHANGE, 0.7, "maintenance")
+def comment(choose):
+    table = choose.relation()
+    objects = [*(f"constraint {one.name} on {table.name}" for one in table.constraints), *(f"trigger {name} on {table.name}" for name in table.triggers),
+               *(f"index {name}" for name in table.indexes), *(f"type {name}" for name in choose.catalog.types),
+               *(f"routine {name}" for name in choose.catalog.routines)]
+    return f"comment on {choose.pick(objects)} is 'note'"
+
+
+@operation(Purpose.CHANGE, 0.7, "columns")
+def change_conditionally(choose):
+    table = choose.relation()
+    name = choose.pick(COLUMN_NAMES[2:5])
+    return alter(choose, table, choose.one(f"add column if not exists {column_definition(choose, Column(name, 'numeric'), [])}", f"drop column if exists {name}",
+                                           f"drop constraint if exists {choose.constraint_name()}"))
 
 
 @operation(Purpose.CHANGE, 3, "maintenance")

@@ -1,5 +1,6 @@
 """Triggers and routines. fixtures.sql has the function `tester.trace`."""
 
+from ..catalog import unqualified
 from ..choices import listed
 from . import constraints, writes
 from .registry import Purpose, operation
@@ -21,7 +22,7 @@ def when(choose, relation, event_list):
 
 
 def call(choose, *behaviors, arguments=()):
-    own = [name for name in choose.catalog.routines if "tf" in name]
+    own = choose.routines("tf")
     if own and choose.chance(0.5):
         return f"execute function {choose.pick(own)}()"
     if not arguments and choose.chance(0.15):
@@ -79,12 +80,12 @@ def change_trigger(choose):
     return choose.one(
         f"drop trigger {name} on {relation.name}", f"alter trigger {name} on {relation.name} rename to {choose.name('g')}",
         f"alter table {choose.only(relation)} {mode} trigger {name}", f"alter table {choose.only(relation)} {mode} trigger {name}",
-        f"alter table {choose.only(relation)} {choose.one('disable', 'enable')} trigger user")
+        f"alter table {choose.only(relation)} {choose.one('disable', 'enable')} trigger {'all' if choose.chance(0.3, 'one session') else 'user'}")
 
 
 def routine_name(choose, prefix):
     """Returns a new name, or that of a routine which is then replaced."""
-    return choose.pick([choose.qualified_name(prefix), *(name for name in choose.catalog.routines if prefix in name)])
+    return choose.pick([choose.qualified_name(prefix), *choose.routines(prefix)])
 
 
 @operation(Purpose.BUILD, 1.5, "triggers", "routines", "one session")
@@ -103,14 +104,28 @@ def create_function(choose):
     return f"create or replace function {routine_name(choose, 'fn')}() returns int{choose.maybe(' security definer', 0.4, 'roles')} {body}"
 
 
+@operation(Purpose.BUILD, 0.7, "stored code")
+def create_immutable_function(choose):
+    """Indexes, checks, policies and generated columns use these. All have the same results, so replacing one damages nothing."""
+    body = choose.one("language plpgsql as $$ begin return n % 4; end $$", "language sql as 'select (n % 4)::int'", "return (n % 4)::int")
+    return f"create or replace function {routine_name(choose, 'im')}(n bigint) returns int immutable {body}"
+
+
+@operation(Purpose.BUILD, 1, "routines", "one session")
+def create_procedure(choose):
+    body = f"{writes.plain_write(choose)}; {choose.one('commit; ', 'rollback; ', '')}{writes.plain_write(choose)};"
+    return f"create or replace procedure {routine_name(choose, 'pr')}() language plpgsql as $$ begin {body} end $$"
+
+
 @operation(Purpose.ROWS, 3, "routines")
-def call_function(choose):
-    return f"select {choose.pick(name for name in choose.catalog.routines if 'fn' in name)}()"
+def call_routine(choose):
+    return choose.pick([*(f"select {name}()" for name in choose.routines("fn")), *(f"call {name}()" for name in choose.routines("pr"))])
 
 
-@operation(Purpose.CHANGE, 1, "routines")
+@operation(Purpose.CHANGE, 1.5)
 def change_function(choose):
     name = choose.pick(choose.catalog.routines)
     if choose.chance(0.6, "roles"):
-        return choose.one(f"alter function {name} owner to {choose.role()}", f"revoke execute on function {name} from public")
-    return choose.one(f"drop function {name}{choose.maybe(' cascade')}", f"alter function {name} rename to {choose.name('tf' if 'tf' in name else 'fn')}")
+        return f"alter routine {name} {choose.one(f'owner to {choose.role()}', f'owner to {choose.role()}', 'security definer', 'security invoker')}"
+    return choose.one(f"drop routine {name}{choose.maybe(' cascade')}", f"alter routine {name} rename to {choose.name(unqualified(name)[:2])}",
+                      *(f"alter routine {name} set schema {schema}" for schema in choose.catalog.schemas[:1]))

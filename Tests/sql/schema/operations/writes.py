@@ -119,6 +119,42 @@ def delete(choose):
     return f"delete from {choose.only(relation)}{condition(choose, relation)}{returning(choose, relation)}"
 
 
+@operation(Purpose.ROWS, 1.5)
+def write_with_join(choose):
+    """The new values do not depend on the other relation, so it does not matter which of its rows has matched."""
+    relation = target(choose)
+    other = choose.relation("rpvm")
+    own, theirs = (choose.pick(choose.of_family(one.columns, "integer")).name for one in (relation, other))
+    join = f"{other.name} o where t.{own} = o.{theirs}{choose.maybe(' returning t.*', 0.25)}"
+    if choose.chance(0.35):
+        return f"delete from {choose.only(relation)} t using {join}"
+    changes = assignments(choose, relation, new_signature(choose), "t.")
+    # PostgreSQL can compute the new values once for each match.
+    return f"update {choose.only(relation)} t set {changes.replace('tester.tick', '')} from {join}"
+
+
+@operation(Purpose.ROWS, 3, "many rows")
+def insert_many(choose):
+    """Large statements sort their rows and their index entries."""
+    relation = target(choose)
+    columns = inserted_columns(choose, relation)
+    values = [choose.one("n", "n", "n % 5") if choose.family(column.type) == "integer" else choose.typed_constant(column) for column in columns]
+    return f"insert into {relation.name} ({listed(columns)}) select {', '.join(values)} from generate_series(100, 1200) n"
+
+
+@operation(Purpose.ROWS, 0.3, "one session")
+def insert_defaults(choose):
+    relation = target(choose)
+    return f"insert into {relation.name} default values{returning(choose, relation)}"
+
+
+@operation(Purpose.ROWS, 1, "copy", "one session")
+def copy_out(choose):
+    relation = choose.relation("rrpvm")
+    source = choose.one(relation.name, f"{relation.name} ({listed(choose.some(relation.columns))})", f"({query(choose)})")
+    return f"copy {source} to stdout"
+
+
 @operation(Purpose.ROWS, 3, "merge")
 def merge(choose):
     relation = target(choose, "rp")
@@ -131,7 +167,11 @@ def merge(choose):
     clauses = [choose.maybe(f" when matched{guard} then {choose.one('delete', 'delete', 'do nothing')}", 0.4),
                choose.maybe(f" when matched then update set {assignments(choose, relation, signature, 't.')}", 0.8),
                choose.maybe(f" when not matched then insert {column_list(relation, columns)} values ({', '.join(values)})", 0.7)]
-    return f"merge into {relation.name} t using (values {source}) s (key) on t.{key.name} = s.key{''.join(clauses) or ' when matched then delete'}"
+    source = f"values {source}"
+    if choose.chance(0.25, "one session"):
+        other = choose.pick(choose.catalog.of_kind("rpvm"))
+        source = f"select distinct {choose.pick(choose.of_family(other.columns, choose.family(key.type))).name} from {other.name}"
+    return f"merge into {choose.only(relation)} t using ({source}) s (key) on t.{key.name} = s.key{''.join(clauses) or ' when matched then delete'}"
 
 
 @operation(Purpose.ROWS, 4, "copy")
@@ -151,7 +191,16 @@ def copy(choose):
 
 def query(choose):
     relation = choose.relation("rpvm")
-    form = choose.one("rows", "rows", "rows", "origin", "count", "join")
+    form = choose.one("rows", "rows", "rows", "origin", "count", "join", "whole row", "groups", "union")
+    if form == "whole row":
+        return f"select to_jsonb(x) as whole from {choose.only(relation)} x{choose.where(relation)}"
+    if form == "groups":
+        key = choose.pick(choose.of_family(relation.columns, "integer", "text")).name
+        return f"select {key}, count(*) from {choose.only(relation)} group by {key}"
+    if form == "union":
+        other = choose.relation("rpvm")
+        first, second = (choose.pick(choose.of_family(one.columns, "integer")).name for one in (relation, other))
+        return f"select {first} from {relation.name} {choose.one('union', 'union all', 'except')} select {second} from {other.name}"
     if form == "count":
         return f"select count(*) from {choose.only(relation)}{choose.where(relation)}"
     if form == "join":
@@ -179,7 +228,7 @@ def plain_write(choose):
 
 @operation(Purpose.ROWS, 1.5, "routines")
 def write_in_block(choose):
-    handler = choose.maybe(" exception when integrity_constraint_violation then null;", 0.4, "one session")
+    handler = choose.maybe(" exception when integrity_constraint_violation then raise notice 'trace: handled';", 0.4, "one session")
     body = "; ".join(plain_write(choose) for _ in range(choose.one(1, 2) if choose.has("one session") else 1))
     return f"do $$ begin {body};{handler} end $$"
 
@@ -187,6 +236,15 @@ def write_in_block(choose):
 @operation(Purpose.ROWS, 0.5, "one session")
 def write_in_with(choose):
     return f"with changed as ({plain_write(choose)} returning *) select * from changed"
+
+
+@operation(Purpose.ROWS, 0.5, "one session")
+def move_rows(choose):
+    source = target(choose)
+    relation = choose.relation("rpv", lambda other: other is not source)
+    columns = listed(choose.some(relation.named(column.name for column in source.columns), 4))
+    moved = f"delete from {source.name}{choose.where(source)} returning *"
+    return f"with moved as ({moved}) insert into {relation.name} ({columns}) select {columns} from moved order by {columns}"
 
 
 @operation(Purpose.ROWS, 2, "one session")
