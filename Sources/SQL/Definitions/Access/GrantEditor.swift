@@ -267,8 +267,17 @@ struct GrantEditor {
       var list = old
       list.items.removeAll { roles.contains($0.grantee) && $0.grantee != list.owner }
       list.removeAbandoned()
-      let isRemoved = list.defaultsSchema != nil && (roles.contains(list.owner) || list.items.isEmpty)
-      try editor.write(key, isRemoved ? nil : .init(list: list), isRestrictive: true)
+      guard let schema = list.defaultsSchema else {
+        try editor.write(key, .init(list: list), isRestrictive: true)
+        continue
+      }
+      if roles.contains(list.owner) {
+        try editor.write(key, nil, isRestrictive: true)
+      } else {
+        let defaults = Securable(
+          defaultsOf: list.owner, list.kind, schema: schema == 0 ? nil : schema, in: session.transaction.database)
+        try editor.update(defaults, isRestrictive: true) { $0 = list }
+      }
     }
   }
 }

@@ -91,12 +91,15 @@ struct ObjectEditor {
     if object.kind == .schema, let schema = try editor.lockSchema(object.name.name, ifExists: false) {
       try access.transfer(editor.access.securable(schema), to: owner)
     } else if object.kind.isType, let type = try TypeEditor(editor).lock(object.name, kind: object.kind) {
-      try requireCreation(in: type.schema, by: owner)
+      if type.owner != owner { try requireCreation(in: type.schema, by: owner) }
       try access.transfer(TypeEditor(editor).securable(type), to: owner)
     } else if let relation = try editor.lockRelation(object.name), relation.kind != .index {
       if relation.owner != owner { try checkIsIndependent(relation, "change the owner of") }
-      try requireCreation(in: relation.identity.schema, by: owner)
-      try access.transfer(editor.access.securable(relation), to: owner)
+      let securable = editor.access.securable(relation)
+      if try editor.access.currentPolicy().owner(of: securable) != owner {
+        try requireCreation(in: relation.identity.schema, by: owner)
+      }
+      try access.transfer(securable, to: owner)
       if case .table(let table) = relation, table.isImplicit { return }
       for var sequence in editor.names.catalog.sequences(ownedBy: relation.identity.oid) {
         try access.transfer(editor.access.securable(.sequence(sequence)), to: owner)

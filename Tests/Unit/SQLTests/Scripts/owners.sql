@@ -1,0 +1,36 @@
+-- DROP OWNED removes a list of default privileges only if it has become the built-in one.
+create role owners_ann
+> CREATE ROLE
+create role owners_bob
+> CREATE ROLE
+alter default privileges for role owners_ann grant all on sequences to owners_bob
+> ALTER DEFAULT PRIVILEGES
+alter default privileges for role owners_ann revoke all on functions from public, owners_ann
+> ALTER DEFAULT PRIVILEGES
+drop owned by owners_bob
+> DROP OWNED
+select defaclobjtype, cardinality(defaclacl) from pg_default_acl where defaclrole = 'owners_ann'::regrole
+> f|0
+-- An owner who stays the same needs no privilege on the schema.
+create table owned (a int)
+> CREATE TABLE
+create domain owned_type as int
+> CREATE DOMAIN
+alter table owned owner to owners_ann
+> ALTER TABLE
+alter domain owned_type owner to owners_ann
+> ALTER DOMAIN
+grant usage on schema script to owners_ann
+> GRANT
+set role owners_ann
+> SET
+alter table owned owner to owners_ann
+> ALTER TABLE
+alter domain owned_type owner to owners_ann
+> ALTER DOMAIN
+reset role
+> RESET
+drop owned by owners_ann
+> DROP OWNED
+drop role owners_ann, owners_bob
+> DROP ROLE
