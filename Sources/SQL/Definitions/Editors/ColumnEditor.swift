@@ -484,6 +484,7 @@ struct ColumnEditor {
     let binder = Binder(editor.statement, names: editor.names)
     var value = try binder.bind(syntax, in: Scope(), clause: .defaultValue)
     _ = try binder.assign(value, to: column)
+    let isNullLiteral = value.type == .unknown && value.constant?.isNull == true
     if value.type == .unknown || value.type == .record && column.type.isComposite {
       value =
         try binder.coerce(
@@ -493,7 +494,7 @@ struct ColumnEditor {
     // PostgreSQL stores a null default only if it still has to be converted to the column's type or length.
     let isConverted =
       column.type.isDomain || value.type != column.type || column.modifier >= 0 && value.modifier != column.modifier
-    guard value.constant?.isNull != true || isConverted else { return }
+    guard value.constant?.isNull != true && !isNullLiteral || isConverted else { return }
     column.defaultValue = try binder.stored(value, assignedTo: column.type)
     try editor.depend(on: column.defaultValue?.objects ?? [])
   }

@@ -167,7 +167,9 @@ struct Dependencies {
   private mutating func add(_ sequence: SequenceDescriptor) {
     addSchemaAndTypes(of: .sequence(sequence))
     guard let owner = sequence.column, let table = catalog.table(owner.table) else { return }
-    let kind: Kind = table.column(owner.column).identity == nil ? .automatic : .internal
+    // OWNED BY can give an identity column further sequences.
+    let column = table.column(owner.column)
+    let kind: Kind = column.identity != nil && column.defaultValue?.objects == [sequence.oid] ? .internal : .automatic
     add(.relation(sequence.oid), on: .relation(table.oid, column: owner.column), kind)
   }
 

@@ -210,3 +210,12 @@ update tree set id = 3 where id = 1
 > UPDATE 1
 delete from tree where id = 3
 > ERROR 23503
+-- A null default is not stored, also if a field has a domain.
+create domain positive_field as int check (value > 0)
+> CREATE DOMAIN
+create type with_positive_field as (a positive_field)
+> CREATE TYPE
+create table null_default (c with_positive_field default null)
+> CREATE TABLE
+select atthasdef from pg_attribute where attrelid = 'null_default'::regclass and attname = 'c'
+> f

@@ -34,3 +34,11 @@ drop owned by owners_ann
 > DROP OWNED
 drop role owners_ann, owners_bob
 > DROP ROLE
+-- A further sequence of an identity column is an ordinary one, which pg_dump must create.
+create table numbered (id int generated always as identity)
+> CREATE TABLE
+create sequence further owned by numbered.id
+> CREATE SEQUENCE
+select objid::regclass::text, deptype from pg_depend where refobjid = 'numbered'::regclass and classid = 'pg_class'::regclass order by 1
+> further|a
+> numbered_id_seq|i
