@@ -53,9 +53,15 @@ def order_of_errors_in_a_definition(difference):
 
 
 @rule(Remedy.NONE)
+def order_of_errors_in_the_targets_of_a_write(difference):
+    """PostgreSQL finds an assignment to a generated column only after it has analyzed the whole statement."""
+    return difference.states[:1] == ("428C9",) and (difference.theirs.state or "").startswith("42")
+
+
+@rule(Remedy.NONE)
 def order_of_a_missing_privilege_and_another_error(difference):
     """The statement would fail for another reason even with the privilege."""
-    return "42501" in difference.states and all(state and state.startswith((*DEFINITION_ERRORS, "25006")) for state in difference.states)
+    return "42501" in difference.states and all(state and state.startswith((*DEFINITION_ERRORS, "25001", "25006")) for state in difference.states)
 
 
 @rule(Remedy.NONE)
@@ -105,8 +111,11 @@ def has_same_columns(difference):
 
 @rule(Remedy.OMIT_STEP)
 def owner_that_does_not_change(difference):
-    """PostgreSQL checks no right if a type already has the new owner."""
-    return difference.states == ("42501", None) and difference.step_has(r"^alter (type|function) \S+ owner to")
+    """PostgreSQL checks no right if a type or a routine already has the new owner."""
+    if difference.states != ("42501", None) or not difference.step_has(r"^alter (type|routine|schema) \S+ owner to"):
+        return False
+    *_, owner = difference.step.split()
+    return owner == "admin" or any(re.search(rf"(role|owner to|owned by \S+ to) {owner}$", step) for step in difference.history[:-1])
 
 
 @rule(Remedy.OMIT_STEP)
@@ -132,11 +141,31 @@ def validation_under_forced_row_security(difference):
 @rule(Remedy.END)
 def foreign_key_to_a_detached_partition(difference):
     """DETACH PARTITION makes PostgreSQL 15 drop the inherited copies of a foreign key that refers to that very partition."""
-    if difference.symptom() != "catalog of constraints, surplus object":
+    if difference.states[:1] == ("23503",):
+        name = violated_constraint(difference)
+    elif difference.symptom() == "catalog of constraints, surplus object":
+        name = difference.ours[0][0].split()[-1]
+    else:
         return False
-    _, definition, *_, is_inherited, _ = difference.ours[0]
-    referenced = re.search(r"REFERENCES (\S+)\(", definition)
-    return bool(referenced) and is_inherited == "t" and difference.history_has(rf"detach partition {referenced[1]}\b")
+    return re.search(rf"constraint {name} [^\n]*?references (\S+).* detach partition \1\b", "\n".join(difference.history), re.DOTALL)
+
+
+@rule(Remedy.OMIT_STEP)
+def outdated_bound_below_a_default_partition(difference):
+    """A session of PostgreSQL keeps the old constraint of a default partition's partitions when its parent gets or loses another one."""
+    if set(difference.states) != {"23514", None} or "partition constraint" not in difference.ours.message + difference.theirs.message:
+        return False
+    return difference.history_has(" default partition by") or difference.history_has("attach partition .* default")
+
+
+@rule(Remedy.END)
+def generated_value_in_a_before_trigger(difference):
+    """A BEFORE trigger must not read a generated column of NEW. It is null or the old value, depending on the plan."""
+    if difference.aspect != "traces" or not all(" BEFORE ROW UPDATE " in trace for trace in difference.ours + difference.theirs):
+        return False
+    names = "|".join(re.findall(r"(\w+) \w+ generated always as \(", " ".join(difference.history)))
+    ours, theirs = (sorted(re.sub(rf'"({names})": [^,}}]+', "", trace) for trace in traces) for traces in (difference.ours, difference.theirs))
+    return ours == theirs
 
 
 @rule(Remedy.END)
@@ -188,13 +217,14 @@ def invalid_foreign_key_under_a_new_primary_key(difference):
 
 
 def violated_constraint(difference):
-    return re.search(r'constraint "(\w+)"', difference.ours.message)[1]
+    found = re.search(r'constraint "(\w+)"', difference.ours.message)
+    return found and found[1]
 
 
 @rule(Remedy.OMIT_STEP)
-def partition_without_a_replica_identity(difference):
-    """A statement on the parent fails only when it changes a row of that partition (Docs/SQL/Publications.md)."""
-    if difference.states[1:] not in (("55000",), ("42P10",)) or not difference.history_has("partition by"):
+def descendant_without_a_replica_identity(difference):
+    """A statement on the parent fails only when it changes a row of that table (Docs/SQL/Publications.md)."""
+    if difference.states[1:] not in (("55000",), ("42P10",)) or not difference.history_has("partition by|inherit"):
         return False
     table = re.match(r'cannot (?:update|delete from) table "(\w+)"', difference.theirs.message)
     return bool(table) and not difference.step_has(rf"(update|delete from|into) (only )?(\w+\.)?{table[1]}\b")
@@ -206,6 +236,32 @@ def cursor_across_a_change_of_a_type(difference):
     if difference.aspect != "rows" or not difference.step_has("^fetch") or difference.ours.tag != difference.theirs.tag:
         return False
     return difference.history_has("^alter type .* (attribute|rename value)")
+
+
+@rule(Remedy.OMIT_STEP)
+def lock_in_a_read_only_transaction(difference):
+    """Such a transaction takes no locks (Docs/SQL.md)."""
+    return difference.states[:1] == ("25006",) and difference.step_has("^lock table")
+
+
+@rule(Remedy.OMIT_STEP)
+def deferrable_key_without_triggers(difference):
+    """PostgreSQL checks such a constraint with a trigger, which can be turned off (Docs/SQL.md)."""
+    if difference.states[:1] not in (("23505",), ("23P01",)) or not difference.history_has("(unique|primary key|exclude) .*deferrable"):
+        return False
+    return difference.history_has("session_replication_role = replica|disable trigger all")
+
+
+@rule(Remedy.OMIT_STEP)
+def large_value_in_a_key(difference):
+    """A key has at most 4 KiB, and is not compressed (Docs/SQL.md)."""
+    return difference.states[:1] == ("54000",) and "index row size" in difference.ours.message and difference.history_has(r"tester\.large")
+
+
+@rule(Remedy.OMIT_STEP)
+def column_privileges_from_an_option_on_the_table(difference):
+    """They depend on that grant option, whereas PostgreSQL leaves them in place (Docs/SQL.md)."""
+    return difference.states == ("2BP01", None) and difference.step_has("^revoke") and difference.history_has(r"^grant \w+ \(")
 
 
 @rule(Remedy.OMIT_STEP)
@@ -269,7 +325,7 @@ def printed_form_of_an_expression(difference):
         return False
     ours, theirs = (re.sub(r"\b[tv]\d+\.|[()]", "", str(rows)) for rows in (difference.ours, difference.theirs))
     if difference.history_has("create domain"):
-        ours, theirs = (re.sub(r"::(character varying|[\w.]+)(\[])?", "", text) for text in (ours, theirs))
+        ours, theirs = (re.sub(r"::(character varying|[\w.]+)(\[])?", "", text.replace('"', "").replace("'", "")) for text in (ours, theirs))
     return ours == theirs
 
 

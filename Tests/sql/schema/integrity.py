@@ -18,13 +18,10 @@ def index_problems(session, objects):
 
 
 def without_intended(found, history):
-    """Omits the violations that a program has allowed. In PostgreSQL, triggers check foreign keys and deferrable constraints."""
+    """Omits the orphans of a program that has turned foreign keys off."""
     if not any(re.search("session_replication_role = replica|disable trigger all", step) for step in history):
         return found
-    allowed = ["orphan", "foreign-key"]
-    if any(re.search("(unique|primary key|exclude) .*deferrable", step) for step in history):
-        allowed += ["duplicate key", "violated exclusion", "unique", "exclusion"]
-    return [(name, evidence) for name, evidence in found if name not in allowed]
+    return [(name, evidence) for name, evidence in found if name not in ("orphan", "foreign-key")]
 
 
 @contextlib.contextmanager

@@ -1,5 +1,7 @@
 """The faults of FileStore that have not been fixed. A search continues past them. Delete a rule together with its fault."""
 
+import re
+
 from .differences import Remedy, Rules
 
 KNOWN = Rules()
@@ -17,10 +19,18 @@ def replica_identity_is_checked_by_the_planner(difference):
 @rule(Remedy.OMIT_STEP)
 def prepare_checks_the_arbiter(difference):
     """PREPARE reports an unusable target of ON CONFLICT, which PostgreSQL reports only at EXECUTE."""
-    return difference.states in (("55000", None), ("42P10", None), ("42704", None)) and difference.step_has("^prepare .* on conflict")
+    return difference.states in (("55000", None), ("42P10", None), ("42809", None)) and difference.step_has("^prepare .* on conflict")
 
 
 @rule(Remedy.OMIT_STEP)
 def set_constraints_ignores_a_namesake(difference):
     """SET CONSTRAINTS accepts a name if one constraint with it is deferrable. PostgreSQL requires that of all."""
     return difference.states == (None, "42809") and difference.step_has("^set constraints")
+
+
+@rule(Remedy.NONE)
+def printed_array_of_a_domain_with_a_modifier(difference):
+    """A constant array of a domain over `numeric(4,1)` or `char(3)` is printed as it was written, without the padding."""
+    if not difference.aspect.startswith("catalog") or not re.search(r"::(\w+\.)?y\d+\[]", str(difference.ours)):
+        return False
+    return re.sub(r'\.?0\b|[ "()]', "", str(difference.ours)) == re.sub(r'\.?0\b|[ "()]', "", str(difference.theirs))

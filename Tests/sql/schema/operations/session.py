@@ -71,7 +71,9 @@ def set_replication_role(choose):
 
 @operation(Purpose.SESSION, 0.2, "one session")
 def set_read_only(choose):
-    require_transaction(choose)
+    """Within a savepoint, ROLLBACK AND CHAIN would not keep the mode in PostgreSQL."""
+    if not choose.in_transaction or choose.savepoints:
+        raise Inapplicable
     return "set transaction read only"
 
 
