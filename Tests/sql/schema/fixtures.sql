@@ -54,6 +54,14 @@ begin
   return new;
 end $$;
 
+create function tester.is_first_call(name text) returns boolean language plpgsql as $$
+begin
+  if current_setting('tester.' || name, true) = 'called' then
+    return false;
+  end if;
+  return set_config('tester.' || name, 'called', true) is not null;
+end $$;
+
 create function tester.pass() returns trigger language plpgsql as $$
 begin
   if tg_op = 'DELETE' then

@@ -27,6 +27,8 @@ NODE_SETTINGS = {"FILESTORED_BUSY_POLL": "off", "FILESTORED_CORES": "1", "FILEST
                  "FS_TEST_FATAL_TRAPS": "on", "FS_TEST_VALIDATION": "on"}
 POSTGRES_OPTIONS = "-c wal_level=logical -c autovacuum=off -c full_page_writes=off -c deadlock_timeout=20ms -c log_min_messages=fatal"
 PROGRAMS_BETWEEN_VACUUMS = 25
+# A statement that takes longer has hung, and fails.
+HANG_SECONDS = 180
 RESET_PUBLIC = "drop schema public cascade; create schema public; grant usage on schema public to public"
 # Returns the statements that remove what a program has left outside the schema `public`.
 LEFTOVERS = r"""
@@ -139,7 +141,7 @@ class Server:
         self.observer.require(RESET_PUBLIC)
 
     def connect(self, node=1):
-        return Session(self._settings[node - 1], self._dialect)
+        return Session(f"{self._settings[node - 1]} options='-c statement_timeout={HANG_SECONDS}s'", self._dialect)
 
     def clear(self):
         """Removes everything that a program has left. It uses one transaction, because each one that revokes a right waits."""
@@ -174,7 +176,7 @@ class Postgres(Server):
 
 @functools.cache
 def has_check_command():
-    return " 1.2." not in subprocess.run([FSCLUSTER, "--version"], capture_output=True, text=True, check=True).stdout
+    return not subprocess.run([FSCLUSTER, "--version"], capture_output=True, text=True, check=True).stdout.startswith("1.2.")
 
 
 class FileStore(Server):

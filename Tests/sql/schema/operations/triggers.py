@@ -21,10 +21,10 @@ def when(choose, relation, event_list):
     return f" when ({choose.predicate(relation.columns, choose.pick(rows), mostly_true=True)})"
 
 
-def call(choose, *behaviors, arguments=()):
+def call(choose, *behaviors, arguments=(), may_be_deferred=False):
     own = choose.routines("tf")
     if own and choose.chance(0.5):
-        return f"execute function {choose.pick(own)}()"
+        return f"execute function {choose.pick(own)}({'once' * may_be_deferred})"
     if not arguments and choose.chance(0.15):
         return "execute function tester.pass()"
     chosen = [*arguments, *(["log"] if choose.chance(0.4) else [])]
@@ -63,7 +63,7 @@ def create_constraint_trigger(choose):
     table = choose.relation()
     event_list = events(choose, table)
     return (f"create constraint trigger {choose.name('g')} after {event_list} on {table.name}{constraints.deferral(choose, 0.9)} "
-            f"for each row{when(choose, table, event_list)} {call(choose, 'fail')}")
+            f"for each row{when(choose, table, event_list)} {call(choose, 'fail', may_be_deferred=True)}")
 
 
 @operation(Purpose.BUILD, 1, "triggers", "views", "one session")
@@ -90,7 +90,9 @@ def routine_name(choose, prefix):
 
 @operation(Purpose.BUILD, 1.5, "triggers", "routines", "one session")
 def create_writing_trigger_function(choose):
-    body = f"if pg_trigger_depth() = 1 then {writes.plain_write(choose)}; end if; if tg_op = 'DELETE' then return old; end if; return new;"
+    # Deferred triggers all run at the first level, and could fire each other forever. So they write once in a transaction.
+    is_due = "pg_trigger_depth() = 1 and (tg_nargs = 0 or tester.is_first_call(tg_name))"
+    body = f"if {is_due} then {writes.plain_write(choose)}; end if; if tg_op = 'DELETE' then return old; end if; return new;"
     security = choose.maybe(" security definer", 0.4, "roles")
     return f"create or replace function {routine_name(choose, 'tf')}() returns trigger language plpgsql{security} as $$ begin {body} end $$"
 
