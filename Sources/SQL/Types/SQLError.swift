@@ -227,8 +227,10 @@ package struct SQLState: Hashable, Sendable {
 
 /// The limits that keep one statement from exhausting a node.
 @usableFromInline package enum SQLLimits {
-  /// The number of rows that an operator produces at once.
-  package static let batchRowsMax = 1_000
+  /// The number of rows that an operator produces at once. Only tests change it, before any SQL runs (Docs/Decisions/0292).
+  nonisolated(unsafe) package static var batchRowsMax = 1_000
+  /// The default of that number. The optimizer assumes it, so that plans do not depend on the size of batches.
+  package static let plannedBatchRows = 1_000
   /// Bytes of a value in a table, and of all values of a row.
   package static let valueBytesMax = 64 << 20
   package static let rowBytesMax = 256 << 20
@@ -246,8 +248,8 @@ package struct SQLState: Hashable, Sendable {
   @inlinable package static var smallValueBytes: Int { 256 }
   /// Bytes of a string in a typed vector. Copies of such small values need no accounting, and larger ones are shared as `Datum`s.
   @inlinable package static var typedValueBytesMax: Int { smallValueBytes }
-  /// The fewest rows that repay the preparation of a typed vector or a kernel.
-  @inlinable package static var kernelRowsMin: Int { 16 }
+  /// The fewest rows that repay the preparation of a typed vector or a kernel. Only tests change it, like `batchRowsMax`.
+  nonisolated(unsafe) package static var kernelRowsMin = 16
   /// Levels of nesting in a statement or a value.
   package static let depthMax = 1_000
   /// Levels of an expression or a common table after binding, together with those of the queries that it uses.

@@ -22,6 +22,7 @@
 // `Server` is the event loop. It decides the order of a turn, and passes each completion and effect to a component.
 //
 // - Configuration/: settings from the file, the environment and flags. Errors include their location.
+// - TestSwitches/: the environment variables with which tests add checks and change constants.
 // - Boot/: startup, including io_uring, the data directory, recovery and certificates.
 // - Lanes/: the threads of the other lanes, their directories, and the messages between lanes.
 // - Certificates/: the TLS contexts and the token verifier, reloading, and expiry warnings.

@@ -32,7 +32,7 @@ struct TableCheck {
   private var hasTime: Bool { session.node.host.now < deadline }
 
   /// The node also limits a page by its size.
-  private static let pageRowsMax = SQLLimits.batchRowsMax
+  private static var pageRowsMax: Int { SQLLimits.batchRowsMax }
 
   init(_ table: TableDescriptor, _ session: CheckSession, until deadline: Instant) {
     self.table = table

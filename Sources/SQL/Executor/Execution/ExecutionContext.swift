@@ -68,6 +68,8 @@ package final class ExecutionContext: WriteContext, SortContext {
   private(set) var largeValueBytes = 0
   /// Created by the execution's first kernel.
   private var kernelRunner: KernelRunner?
+  /// A copy, because expressions compare each batch with it.
+  private let kernelRowsMin = SQLLimits.kernelRowsMin
 
   /// An estimate of the memory of everything that has been compiled for this context, in bytes.
   var compiledBytes = 0
@@ -146,7 +148,7 @@ package final class ExecutionContext: WriteContext, SortContext {
   var usesKernels: Bool { environment.usesKernels }
 
   /// Whether a batch of this size should be typed.
-  @inline(__always) package func usesKernels(rows: Int) -> Bool { rows >= SQLLimits.kernelRowsMin && usesKernels }
+  @inline(__always) package func usesKernels(rows: Int) -> Bool { rows >= kernelRowsMin && usesKernels }
 
   /// Replaces the values of a vector with `count` integers.
   @inline(__always) func assignIntegers(to vector: Vector, count: Int, _ integer: (Int) -> Int) {

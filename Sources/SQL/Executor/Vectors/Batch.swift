@@ -13,7 +13,7 @@ package struct Batch: Sendable {
   package private(set) var count: Int
 
   /// The number of rows that an operator produces at once.
-  package static let sizeMax = SQLLimits.batchRowsMax
+  package static var sizeMax: Int { SQLLimits.batchRowsMax }
 
   package init(columns: [ColumnID], vectors: [[Datum]], count: Int) {
     assert(vectors.count == columns.count, "a batch has a vector for each column")

@@ -100,11 +100,11 @@ struct BatchLookup {
 
   /// The cost of the lookups for some left rows.
   func cost(ofKeys keys: Double) -> Double {
-    (keys / Double(SQLLimits.batchRowsMax)).rounded(.up) * costPerBatch + keys * costPerKey
+    (keys / Double(SQLLimits.plannedBatchRows)).rounded(.up) * costPerBatch + keys * costPerKey
   }
 
   /// Returns the plan with the estimates for one batch.
-  func plan(forKeys keys: Double) -> Plan { scaled(plan, by: max(1, min(keys, Double(SQLLimits.batchRowsMax)))) }
+  func plan(forKeys keys: Double) -> Plan { scaled(plan, by: max(1, min(keys, Double(SQLLimits.plannedBatchRows)))) }
 
   private func scaled(_ original: Plan, by keys: Double) -> Plan {
     guard keys > 1, original.looksUp(lookups) else { return original }

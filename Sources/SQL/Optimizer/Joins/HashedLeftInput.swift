@@ -15,7 +15,8 @@ enum HashedLeftInput {
   static func applies(to step: JoinStep, leftRows: Double, rightRows: Double, _ rules: RuleLog) -> Bool {
     // With conditions, a semi join would test all pairs, instead of stopping at the first match of each left row.
     let testsFewPairs = step.kind.returnsPairs || step.conditions.isEmpty || step.candidates <= 2 * rightRows
-    return !step.keys.isEmpty && testsFewPairs && rightRows > max(ratioMin * leftRows, Double(SQLLimits.batchRowsMax))
+    return !step.keys.isEmpty && testsFewPairs
+      && rightRows > max(ratioMin * leftRows, Double(SQLLimits.plannedBatchRows))
       && rules.allows(.hashLeftInput)
   }
 }

@@ -56,7 +56,7 @@ struct JoinOrder {
     self.inputs = inputs
     self.graph = graph
     self.linksOfInput = linksOfInput
-    self.firstBatchRows = max(1, min(firstBatchRows ?? .infinity, Double(SQLLimits.batchRowsMax)))
+    self.firstBatchRows = max(1, min(firstBatchRows ?? .infinity, Double(SQLLimits.plannedBatchRows)))
     estimates = JoinEstimates(graph, inputs.planner.estimator)
     leading = isTrailing.indices.filter { !isTrailing[$0] }
     trailing = isTrailing.indices.filter { isTrailing[$0] }

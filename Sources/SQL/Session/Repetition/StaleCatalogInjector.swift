@@ -11,9 +11,6 @@ package final class StaleCatalogFaults: Sendable {
     case related
   }
 
-  /// The environment variable of a node. Its value is a change and a seed, as in `unrelated:7`.
-  package static let variable = "FS_TEST_STALE_CATALOG"
-
   fileprivate let change: Change
   fileprivate let seed: UInt64
   fileprivate let injected = Atomic(0)
@@ -23,7 +20,7 @@ package final class StaleCatalogFaults: Sendable {
     self.seed = seed
   }
 
-  /// Parses the value of `variable`. Returns nil if it is malformed.
+  /// Parses a change and a seed, as in `unrelated:7`. Returns nil if the text is malformed.
   package convenience init?(_ text: String) {
     let parts = text.split(separator: ":")
     guard parts.count == 2, let change = Change(rawValue: String(parts[0])), let seed = UInt64(parts[1]) else {

@@ -37,6 +37,7 @@ package final class NodeClient: StorageSession {
   /// They are notified of writes.
   private let cursors: Cursors
   private let tracer: (any StatementTracer)?
+  private let allowsDirectCalls = SessionConstants.current.allowsDirectCalls
 
   init(
     _ engine: SQLEngine, _ host: any SessionHost, _ identity: SessionIdentity, _ memory: MemoryAccount,
@@ -107,7 +108,9 @@ package final class NodeClient: StorageSession {
   package var local: (any LocalSession)? { needsRequests ? nil : host.local }
   package var lane: (any SessionLane)? { needsRequests ? nil : host.lane }
   package var hasTemporaryRows: Bool { temporary.schema != nil }
-  @inline(__always) private var needsRequests: Bool { statements.current.needsRequests || tracer?.isRecording == true }
+  @inline(__always) private var needsRequests: Bool {
+    statements.current.needsRequests || tracer?.isRecording == true || !allowsDirectCalls
+  }
 
   package func returnToLane() -> (any LocalSession)? {
     guard !needsRequests, timer.fitsLane else { return nil }

@@ -47,9 +47,9 @@ package final class Settings {
   private(set) var escapesBytes = false
   /// Set if `client_encoding` needs a conversion.
   package private(set) var transcoder: Transcoder?
-  private(set) var disabledMethods: PlanMethods = []
-  private(set) var disabledRules: RuleSet = []
-  private(set) var planCacheMode = PlanCacheMode.auto
+  private(set) var disabledMethods = Settings.constants.disabledMethods
+  private(set) var disabledRules = Settings.constants.disabledRules
+  private(set) var planCacheMode = Settings.constants.automaticPlanCacheMode
   package private(set) var searchPath = ["$user", "public"]
   private(set) var statementTimeout: Nanoseconds?
   private(set) var lockTimeout: Nanoseconds?
@@ -62,9 +62,9 @@ package final class Settings {
   private(set) var usesResultCache = true
   /// Whether `session_replication_role` is `replica`.
   private(set) var isReplica = false
-  private(set) var usesKernels = true
+  private(set) var usesKernels = Settings.constants.allowsKernels
   package private(set) var hasStandardStrings = true
-  private(set) var parallelWorkers = (perScan: 2, perLane: 8)
+  private(set) var parallelWorkers = (perScan: Settings.constants.allowsParallelScans ? 2 : 0, perLane: 8)
   /// The role of SET ROLE, or else `sessionUser`. `SessionAccess` checks that the user may act as it.
   package private(set) var role: String?
   /// The user of SET SESSION AUTHORIZATION.
@@ -73,11 +73,13 @@ package final class Settings {
   private(set) var allowsRowSecurity = true
   private(set) var traceParent: TraceParent?
   /// In bytes.
-  private(set) var workMemory = 64 << 20
+  private(set) var workMemory = min(64 << 20, Settings.constants.workMemoryMax)
   /// In bytes. Nil means no limit.
   private(set) var temporaryFileLimit: Int?
   /// It cannot change within a session.
   private(set) var postgresVersion = PostgresVersion.v15
+
+  private static var constants: SessionConstants { .current }
 
   package init() {}
 
@@ -429,14 +431,17 @@ package final class Settings {
     case "bytea_output": escapesBytes = canonical == "escape"
     case "client_encoding": transcoder = try TextEncoding(name: canonical).flatMap { try Transcoder($0) }
     case "standard_conforming_strings": hasStandardStrings = canonical == "on"
-    case "enable_kernels": usesKernels = canonical == "on"
+    case "enable_kernels": usesKernels = canonical == "on" && Self.constants.allowsKernels
     case "max_parallel_workers": parallelWorkers.perLane = Int(canonical) ?? 0
-    case "max_parallel_workers_per_gather": parallelWorkers.perScan = Int(canonical) ?? 0
+    case "max_parallel_workers_per_gather":
+      parallelWorkers.perScan = Self.constants.allowsParallelScans ? Int(canonical) ?? 0 : 0
     case "session_replication_role": isReplica = canonical == "replica"
     case "enable_result_cache": usesResultCache = canonical == "on"
-    case "filestore.disabled_rules": disabledRules = try RuleSet(setting: canonical)
+    case "filestore.disabled_rules": disabledRules = try RuleSet(setting: canonical).union(Self.constants.disabledRules)
     case PostgresVersion.parameterName: postgresVersion = PostgresVersion(setting: canonical) ?? .v15
-    case "plan_cache_mode": planCacheMode = PlanCacheMode(rawValue: canonical) ?? .auto
+    case "plan_cache_mode":
+      let mode = PlanCacheMode(rawValue: canonical) ?? .auto
+      planCacheMode = mode == .auto ? Self.constants.automaticPlanCacheMode : mode
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "role": role = canonical == "none" ? sessionUser : canonical
     case "row_security": allowsRowSecurity = canonical == "on"
@@ -447,13 +452,15 @@ package final class Settings {
     case "idle_in_transaction_session_timeout": idleInTransactionTimeout = timeout
     case "idle_session_timeout": idleSessionTimeout = timeout
     case "log_min_duration_statement": slowStatementThreshold = canonical == "-1" ? nil : timeout ?? .zero
-    case "work_mem": workMemory = (Self.kilobytes(canonical, minimum: 64) ?? 64) << 10
+    case "work_mem":
+      workMemory = min((Self.kilobytes(canonical, minimum: 64) ?? 64) << 10, Self.constants.workMemoryMax)
     case "temp_file_limit": temporaryFileLimit = Self.kilobytes(canonical, minimum: 0).map { $0 << 10 }
     case "default_transaction_isolation": isolationLevel = IsolationLevel(name: canonical) ?? .readCommitted
     case "default_transaction_read_only": isReadOnly = canonical == "on"
     default:
       guard let method = PlanMethods.parameters.first(where: { $0.name == key })?.method else { return }
       if canonical == "on" { disabledMethods.subtract(method) } else { disabledMethods.formUnion(method) }
+      disabledMethods.formUnion(Self.constants.disabledMethods)
     }
   }
 

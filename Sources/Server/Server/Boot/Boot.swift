@@ -86,6 +86,7 @@ package enum Boot {
         "boot": "\(first.start.boot.number)", "data": "\(configuration.data)", "cores": "\(configuration.cores)",
       ])
     warn(configuration, first.ring, log)
+    report(configuration.testSwitches, log)
     let count = max(configuration.cores, directories.count)
     let plan = try plan(configuration, first, laneCount: count, limits, sql, eventLog, log)
     let server = try recover(first, plan, process, log)
@@ -176,7 +177,8 @@ package enum Boot {
       secretKeyFile: SecretKeys.path(in: configuration.ca), sessionLanes: configuration.sessionLanes,
       autoAnalyze: configuration.autoAnalyze, subscriptionFiles: configuration.subscriptionFiles,
       extensionDirectory: configuration.extensionDirectory,
-      slowStatement: configuration.slowStatement, faults: configuration.faults)
+      slowStatement: configuration.slowStatement, faults: configuration.faults, testSwitches: configuration.testSwitches
+    )
     let auditQueue = AuditQueue(directory: configuration.data)
     let sql = provider.init(settings, auditQueue: auditQueue)
     let group = try reading { () throws(SystemError) in
@@ -286,6 +288,13 @@ package enum Boot {
     } catch { log.warning("\(error)") }
   }
 
+  private static func report(_ switches: TestSwitches, _ log: Logger) {
+    guard !switches.assignments.isEmpty else { return }
+    var fields: Logger.Metadata = ["variables": "\(switches.assignments.joined(separator: " "))"]
+    if !switches.constants.isEmpty { fields["constants"] = "\(switches.constants)" }
+    log.log(level: switches.changesBehavior ? .warning : .info, "running with switches for tests", metadata: fields)
+  }
+
   /// Resolves the only name that must resolve at startup. The advertised name and those of the peers may appear later.
   private static func resolveListenAddress(_ configuration: ServerConfiguration) throws(StartupError) -> SocketAddress {
     do throws(SocketAddress.ParseError) { return try SocketAddress(configuration.listen) } catch {
@@ -340,6 +349,8 @@ package enum Boot {
       byteCount: frames * Store.pageBytes + bufferBytes + spareBytes, spareBytes: spareBytes,
       idleBytes: bufferBytes + (4 << 20))
     limits.memory = memory.forPages
+    configuration.testSwitches.constants.apply(NodeConstants.settings, to: &settings)
+    configuration.testSwitches.constants.apply(NodeConstants.store, to: &limits)
     do throws(OpenError) {
       let node = try Node.open(
         settings, identity: lane.identity, start: lane.start, files: directory, storeLimits: limits,

@@ -18,7 +18,7 @@ private func configureAndRun(config: String?, flags: [(Setting, String)], checkO
   Signals.prepareIfFirstProcess()
   Allocator.configure()
   let configuration: ServerConfiguration
-  do throws(ConfigurationError) { configuration = try readConfiguration(config, flags) } catch {
+  do throws(ConfigurationError) { configuration = try readConfiguration(config, flags, sql: sql) } catch {
     printErrors(error.lines)
     return 2
   }
@@ -38,7 +38,7 @@ private func configureAndRun(config: String?, flags: [(Setting, String)], checkO
 }
 
 private func readConfiguration(
-  _ file: String?, _ flags: [(Setting, String)]
+  _ file: String?, _ flags: [(Setting, String)], sql: any SQLProvider.Type
 ) throws(ConfigurationError) -> ServerConfiguration {
   var raw = RawSettings()
   let variables = environmentVariables()
@@ -51,9 +51,8 @@ private func readConfiguration(
     )
   }
   var configuration = try ServerConfiguration(raw)
-  if configuration.faults, variables.contains(where: { $0 == (VersionRange.testVariable, "on") }) {
-    configuration.supportedVersions = .nextRelease
-  }
+  configuration.testSwitches = try TestSwitches(variables, for: configuration, sql: sql)
+  if configuration.testSwitches.playsNextRelease { configuration.supportedVersions = .nextRelease }
   return configuration
 }
 

@@ -76,6 +76,7 @@ package struct ServerConfiguration: Sendable {
   package var faults = false
   /// The cluster versions that the node supports. Only tests change them, and only together with `faults`.
   package var supportedVersions = VersionRange.release
+  package var testSwitches = TestSwitches()
   package var insecure = false
   /// The URL scheme that clients use.
   package var scheme: String { insecure ? "http" : "https" }
@@ -408,9 +409,10 @@ extension ServerConfiguration {
       lines.append(("\(setting.rawValue): \(text(of: setting))", sources[setting] ?? .builtIn))
     }
     let width = min(60, lines.map { $0.0.count }.max() ?? 0)
-    return lines.map { line, source in
+    let settings = lines.map { line, source in
       "\(line)\(String(repeating: " ", count: max(0, width - line.count)))  # \(source)\n"
     }.joined()
+    return testSwitches.constants.isEmpty ? settings : settings + "# test constants: \(testSwitches.constants)\n"
   }
 
   /// The settings that were given and that suit any machine.

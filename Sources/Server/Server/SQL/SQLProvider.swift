@@ -17,6 +17,11 @@ package protocol SQLProvider: AnyObject, Sendable {
   /// Makes a trap in a statement end only its session. Call it before `fs_crash_report_install`.
   static func containTraps()
 
+  /// The constants that `FS_TEST_CONSTANTS` can change in SQL.
+  static var testConstants: [TestConstant] { get }
+  /// Whether the text can be the value of `FS_TEST_STALE_CATALOG`.
+  static func isValid(staleCatalog: String) -> Bool
+
   init(_ settings: SQLSettings, auditQueue: AuditQueue)
 
   /// Must run on the lane's thread. `tracing` is nil unless the setting `otlp-endpoint` is given.
@@ -49,6 +54,7 @@ package struct SQLSettings {
   package var extensionDirectory: String?
   package var slowStatement: Nanoseconds?
   package var faults = false
+  package var testSwitches = TestSwitches()
 }
 
 /// The SQL of one lane. Only that lane's thread may use it.

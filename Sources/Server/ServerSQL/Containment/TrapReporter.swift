@@ -1,7 +1,6 @@
 import FSRing
 import FSSQLSession
 import FSServer
-import Glibc
 import Logging
 
 /// Settles a contained trap on its lane: charges it, logs it, and deletes the session's temporary files.
@@ -9,12 +8,13 @@ struct TrapReporter {
   private let ledger: TrapLedger
   private let monitor: StatementMonitor
   private let log: Logger
-  /// Test suites set this variable to `on`, so that a real bug fails them as a crash would.
-  private let endsProcess = getenv("FS_TEST_FATAL_TRAPS").map { String(cString: $0) } == "on"
+  /// Test suites set this, so that a real bug fails them as a crash would.
+  private let endsProcess: Bool
 
-  init(ledger: TrapLedger, monitor: StatementMonitor, log: Logger) {
+  init(ledger: TrapLedger, monitor: StatementMonitor, endsProcess: Bool, log: Logger) {
     self.ledger = ledger
     self.monitor = monitor
+    self.endsProcess = endsProcess
     self.log = log
   }
 

@@ -38,8 +38,8 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
     case trapped
   }
 
-  /// The units of work in a slice, which take about 200 µs. `WorkCounter` defines the unit.
-  static let sliceWork = 8_192
+  /// The units of work in a slice, which take about 200 µs. `WorkCounter` defines the unit. Only tests change it, at startup.
+  nonisolated(unsafe) static var sliceWork = 8_192
   /// With this many short calls in a slice, the fiber stays on the lane.
   private static let shortCallsMin = 3
 

@@ -103,7 +103,8 @@ final class SQLSessions: SessionRunner {
     storageLanes = StorageLanes(node: node, lanes: lanes)
     scheduler = FiberScheduler(ring: ring, lanes: lanes, stacks: StackPool(stackBytes: SQLLimits.stackBytes))
     helpers = ScanHelpers(scheduler, injector: shared.trapInjector)
-    trapReporter = TrapReporter(ledger: shared.traps, monitor: shared.monitor, log: log)
+    trapReporter = TrapReporter(
+      ledger: shared.traps, monitor: shared.monitor, endsProcess: shared.testSwitches.hasFatalTraps, log: log)
     adoption = AdoptionScheduler(log: log)
     self.node = node
     expiry = ExpiryScheduler(roles: node.roles)
@@ -124,13 +125,14 @@ final class SQLSessions: SessionRunner {
     engine = SQLEngine(
       version: Boot.version, builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
       plpgsql: PLpgSQL(), budget: shared.statementBudget,
-      resultCacheBytes: shared.resultCacheBytes / limits.laneCount,
-      planCacheBytes: shared.planCacheBytes / limits.laneCount,
+      resultCacheBytes: shared.constants.resultCacheBytes / limits.laneCount,
+      planCacheBytes: shared.constants.planCacheBytes / limits.laneCount,
       catalogBudget: shared.catalogBudget, nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory,
       audit: audit, monitor: shared.monitor,
-      autoAnalyze: shared.autoAnalyze, subscriptions: subscriptions, extensionDirectory: shared.extensionDirectory,
+      autoAnalyze: shared.autoAnalyze, largeValues: shared.constants.largeValues, loads: shared.constants.loads,
+      subscriptions: subscriptions, extensionDirectory: shared.extensionDirectory,
       codeCache: shared.codeCache, staleCatalogFaults: shared.staleCatalogFaults,
-      validatesStrictly: shared.validatesStrictly)
+      validatesStrictly: shared.testSwitches.validatesStrictly)
   }
 
   func makeHandlers(_ parts: SQLHandlerParts) -> any SQLHandlers {

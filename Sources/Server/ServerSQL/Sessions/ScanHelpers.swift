@@ -14,7 +14,7 @@ final class ScanHelpers {
   private var count = 0
 
   /// Moving to a worker and back takes longer than this work.
-  private static let workOnLaneMax = ScheduledFiber.sliceWork / 8
+  private static var workOnLaneMax: Int { ScheduledFiber.sliceWork / 8 }
 
   init(_ scheduler: FiberScheduler, injector: TrapInjector?) {
     self.scheduler = scheduler

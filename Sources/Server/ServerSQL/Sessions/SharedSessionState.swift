@@ -5,7 +5,6 @@ import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSServer
-import Glibc
 import Logging
 
 /// What the sessions of all lanes share. Their worker threads use it too.
@@ -28,23 +27,14 @@ package final class SharedSessionState: SQLProvider {
   /// Nil unless the setting `faults` is on.
   let trapInjector: TrapInjector?
   let codeCache: CodeCache
-  /// The size of the result caches of all lanes together, in bytes.
-  let resultCacheBytes: Int
-  /// Likewise for the plan caches.
-  let planCacheBytes: Int
+  let constants: SQLConstants
   /// The setting `session-lanes`.
   let sessionLanes: SessionLanes
   /// The setting `auto-analyze`.
   let autoAnalyze: Bool
-  /// Nil unless a test has set the environment variable.
-  let staleCatalogFaults: StaleCatalogFaults? = getenv(StaleCatalogFaults.variable).map { value in
-    guard let faults = StaleCatalogFaults(String(cString: value)) else {
-      preconditionFailure("\(StaleCatalogFaults.variable) is unrelated:SEED or related:SEED")
-    }
-    return faults
-  }
-  /// Test suites set this variable to `on`. No setting has the same effect.
-  let validatesStrictly = getenv("FS_TEST_VALIDATION").map { String(cString: $0) } == "on"
+  let testSwitches: TestSwitches
+  /// Nil except in tests.
+  let staleCatalogFaults: StaleCatalogFaults?
   /// The setting `subscription-files`.
   let subscriptionFiles: String?
   let secretKeyFile: String?
@@ -52,6 +42,10 @@ package final class SharedSessionState: SQLProvider {
   let extensionDirectory: String?
 
   package static func containTraps() { ContainedTrap.enable() }
+
+  package static var testConstants: [TestConstant] { SQLConstants.all }
+
+  package static func isValid(staleCatalog: String) -> Bool { StaleCatalogFaults(staleCatalog) != nil }
 
   package init(_ settings: SQLSettings, auditQueue: AuditQueue) {
     limits = settings.limits
@@ -63,11 +57,16 @@ package final class SharedSessionState: SQLProvider {
     catalogBudget =
       settings.catalogBytes.map { CatalogBudget(bytes: $0, lanes: settings.limits.laneCount) } ?? CatalogBudget()
     let sqlBytes = limits.sqlBytesMax
-    resultCacheBytes = sqlBytes / 16
-    planCacheBytes = sqlBytes / 16
+    let cacheBytes = sqlBytes / 16
+    testSwitches = settings.testSwitches
+    constants = SQLConstants(testSwitches.constants, cacheBytes: cacheBytes)
+    // Unit tests run several nodes in one process, which must not write the shared constants.
+    if !testSwitches.constants.isEmpty { constants.install() }
+    let drawnFaults = constants.staleCatalogSeed.map { StaleCatalogFaults(.unrelated, seed: $0) }
+    staleCatalogFaults = testSwitches.staleCatalog.flatMap { StaleCatalogFaults($0) } ?? drawnFaults
     let superuserBytes = sqlBytes / 32
     // One role must be able to store the largest value, so its share gets these bytes. That share is 25/32 of the pool (`PoolUsage`).
-    let roleBytes = sqlBytes - resultCacheBytes - planCacheBytes - superuserBytes
+    let roleBytes = sqlBytes - 2 * cacheBytes - superuserBytes
     statementBudget = StatementBudget(bytes: roleBytes / 25 * 32, superuserBytes: superuserBytes)
     codeCache = CodeCache(in: statementBudget.memory)
     traps = TrapLedger(statementBudget.memory)
