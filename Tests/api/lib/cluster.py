@@ -14,6 +14,8 @@ import subprocess
 import tempfile
 import time
 
+import constants
+
 FILESTORED = os.environ["FILESTORED"]
 FSCLUSTER = os.environ["FSCLUSTER"]
 
@@ -106,8 +108,9 @@ class Cluster:
     def start(self, *nodes):
         for node in nodes or (1, 2, 3):
             log = open(f"{self.path}/n{node}/out", "ab")
+            variables = constants.environment(self.path, {"FILESTORED_HISTORY_RETENTION": "1m", **self.settings.get(node, {})})
             self.processes[node] = subprocess.Popen(
-                [*self.launcher, FILESTORED, "--config", "config.yaml"], env={**os.environ, "FILESTORED_HISTORY_RETENTION": "1m", **self.settings.get(node, {})}, cwd=f"{self.path}/n{node}", stdout=log, stderr=log)
+                [*self.launcher, FILESTORED, "--config", "config.yaml"], env=variables, cwd=f"{self.path}/n{node}", stdout=log, stderr=log)
             log.close()
 
     def prepare(self):
