@@ -37,10 +37,10 @@ struct SQLConstants {
   static var all: [TestConstant] { bound.map(\.constant) }
   private static var bound: [Constant] { plans + methods + rules + execution + writes }
 
+  /// Generic plans cannot be forced. As in PostgreSQL, ON CONFLICT would then find no partial index whose predicate it names by a parameter.
   private static let plans: [Constant] = [
     .init("plan-cache-bytes", .plans, [0, 256 << 10], rarity: 4) { $0.planCacheBytes = $1 },
     .init("custom-plans", .plans, [1], rarity: 4) { if $1 != 0 { $0.sessions.automaticPlanCacheMode = .custom } },
-    .init("generic-plans", .plans, [1], rarity: 4) { if $1 != 0 { $0.sessions.automaticPlanCacheMode = .generic } },
   ]
 
   /// They have the names of the parameters, such as `enable_seqscan`.
