@@ -2,6 +2,8 @@
 
 import sys
 
+import constants
+
 
 def _mark(name):
     def decorator(target):
@@ -17,6 +19,23 @@ full = _mark("full")
 alone = _mark("alone")
 # The test examines what the others have recorded. It runs after them, and also with --additional.
 last = _mark("last")
+
+
+def observes(*groups):
+    """The test examines how the nodes work, such as plans or counters. Under random constants, these groups keep their defaults."""
+    assert groups and set(groups) <= set(constants.GROUPS), groups
+
+    def decorator(target):
+        for group in groups:
+            target = _mark(group)(target)
+        return target
+
+    return decorator
+
+
+def observed_by(test):
+    """Returns the groups of constants that a test observes."""
+    return of(test) & set(constants.GROUPS)
 
 
 def of(test):

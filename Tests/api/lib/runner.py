@@ -26,6 +26,7 @@ import time
 import traceback
 import unittest
 
+import constants
 import marks
 
 # The estimate for a test that has no recorded time.
@@ -80,6 +81,7 @@ class Worker:
             os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
             os.dup2(self._output.fileno(), 1)
             os.dup2(self._output.fileno(), 2)
+            constants.keep_defaults(marks.observed_by(tests[0]))
             json.dump(dataclasses.asdict(run_group(tests)), self._report)
             self._report.flush()
             code = 0
@@ -178,7 +180,9 @@ def grouped(tests, recorded):
     """Returns pairs of a name and tests, the longest first. `recorded` has the seconds of earlier runs, by test."""
     groups = collections.defaultdict(list)
     for test in tests:
-        groups[group_name(test)].append(test)
+        # Tests that need different constants cannot share their nodes.
+        observed = sorted(marks.observed_by(test)) if constants.chosen() else []
+        groups[", ".join([group_name(test), *(f"default {group}" for group in observed)])].append(test)
     return sorted(groups.items(), key=lambda group: -sum(recorded.get(test.id(), TEST_SECONDS) for test in group[1]))
 
 
@@ -196,6 +200,8 @@ def print_summary(total, seconds):
     print()
     for name in total.failures:
         print(f"FAIL: {name}")
+    if constants.chosen():
+        print(f"With FS_CONSTANTS={constants.chosen()}")
     print(f"Ran {total.ran} tests in {seconds:.0f} s: {len(total.failures)} failed, {total.skipped} skipped")
 
 

@@ -5,6 +5,7 @@ import os
 import unittest
 from pathlib import Path
 
+import constants
 import definitions
 import differential
 import literals
@@ -19,8 +20,8 @@ import sqllogictest
 from client import Database
 from connection import Connection
 
-SCRIPTS = sorted((Path(__file__).resolve().parents[2] / "Unit/SQLTests/Scripts").glob("*.sql"))
-assert SCRIPTS, "the scripts of the unit tests are missing"
+SCRIPTS = sorted((Path(__file__).resolve().parents[2] / "Unit/SQLTests/Scripts").glob(os.environ.get("FS_SCRIPTS", "*") + ".sql"))
+assert SCRIPTS, "the scripts of the unit tests are missing, or none matches FS_SCRIPTS"
 
 
 class Scripts(unittest.TestCase):
@@ -31,7 +32,10 @@ class Scripts(unittest.TestCase):
         self.assertEqual(sum(scripts.run(settings, path, records=False) for path in paths), 0)
 
     def test_scripts_on_real_nodes(self):
-        self.check(postgres.connection_string(Database(self.addCleanup).cluster), SCRIPTS)
+        cluster = Database(self.addCleanup).cluster
+        # Only a session on the leader has all the fast paths that constants can turn off.
+        node = cluster.leader_of("pg_catalog.leases") if constants.chosen() else 1
+        self.check(postgres.connection_string(cluster, node), SCRIPTS)
 
     def check_with_stale_catalogs(self, change):
         """The session is on a follower, where each check of the catalog travels with a request (Docs/Internals/Testing.md)."""

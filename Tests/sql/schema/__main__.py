@@ -9,6 +9,8 @@ import signal
 import sys
 import time
 
+import constants
+
 from . import steps
 from .search import Search, Testbed
 
@@ -37,7 +39,7 @@ def parse_arguments():
 
 def report(difference, label, options):
     source = f"--script {label}" if options.script else f"--seed {label}"
-    command = f"Tests/sql/schema/run {source} --sessions {options.sessions} --nodes {options.nodes}{' --no-known' * options.no_known}"
+    command = f"{constants.command_prefix()}Tests/sql/schema/run {source} --sessions {options.sessions} --nodes {options.nodes}{' --no-known' * options.no_known}"
     print(f"\n-- {difference.kind()}\n-- Repeat with: {command}\n{steps.to_script(difference.history)}{difference.describe()}", flush=True)
 
 
