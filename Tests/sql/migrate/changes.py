@@ -1,0 +1,147 @@
+"""The schema of a run and its changes. The operations are those of the random tester in Tests/sql/schema."""
+
+import contextlib
+import random
+import re
+
+from schema import steps
+from schema.catalog import Catalog
+from schema.choices import Choices, Inapplicable
+from schema.operations import OPERATIONS, constraints, hierarchies, objects, tables, writes
+from schema.operations.registry import Purpose
+
+from .servers import wait_until
+
+FEATURES = (
+    "rich types", "partitions", "inheritance", "foreign keys", "unique", "exclusion", "checks", "deferral", "indexes", "generated", "sequences",
+    "domains", "enums", "composites", "views", "materialized views", "triggers", "routines", "policies", "roles", "schemas", "truncate", "copy",
+    "merge", "upserts", "maintenance", "column types", "renames", "drops")
+# A refresh of such a view would fail in either database, once the writes have made duplicates.
+UNUSABLE = re.compile(r"^create unique index .*on (only )?(\w+\.)?m\d|^vacuum")
+# After the cutover, these would fill a column differently in each database, or open PostgreSQL's tables.
+UNUSABLE_AFTER_CUTOVER = re.compile(r"add column .*(serial|identity|nextval)|^create table .* as select|trigger (user|filestore)|(always|replica) trigger")
+
+
+class Schema:
+    """`changes` lists the statements that have succeeded in PostgreSQL, and `copied` counts those that FileStore has too."""
+
+    def __init__(self, seed, source, target, note):
+        self._source = source
+        self._target = target
+        self._note = note
+        self._random = random.Random(f"{seed} schema")
+        self.features = {name for name in FEATURES if self._random.random() < 0.55} | {"one session", "columns"}
+        self._choose = Choices(self._random, self.features)
+        self._operations = [one for one in OPERATIONS if self.features.issuperset(one.features) and one.make is not tables.truncate]
+        self.changes = []
+        self.copied = 0
+        self._read_catalog()
+
+    def _read_catalog(self):
+        self.catalog = Catalog(self._source)
+        for relation in self.catalog.relations:
+            relation.triggers = [name for name in relation.triggers if not name.startswith("filestore")]
+        self._choose.catalog = self.catalog
+
+    @property
+    def pending(self):
+        return self.changes[self.copied:]
+
+    # -- drawing statements
+
+    def build(self):
+        choose = self._choose
+        for feature, make in ("domains", objects.create_domain), ("enums", objects.create_enum), ("composites", objects.create_composite):
+            if choose.chance(0.7, feature):
+                self._add(lambda: make)
+        for _ in range(choose.one(2, 3)):
+            self._add(lambda: tables.create_table)
+            while any(hierarchies.is_childless(choose, table) for table in self.catalog.relations):
+                if not self._add(lambda: hierarchies.create_partition):
+                    break
+            for _ in range(3):
+                self._add(lambda: writes.insert)
+        for _ in range(self._random.randint(4, 14)):
+            self._add(lambda: self._draw(choose.one(Purpose.BUILD, Purpose.BUILD, Purpose.CHANGE)))
+        if choose.chance(0.2):
+            self._add(lambda: constraints.set_replica_identity)
+
+    def change_source(self):
+        self._add(self._draw_change)
+
+    def change_both(self):
+        """Makes a change after the cutover, if both databases accept it."""
+        self._add(self._draw_change, self._run_in_both)
+        self.copied = len(self.changes)
+
+    def resolve(self, statement):
+        """Makes a change in the source that a step has asked for."""
+        self._source.require(statement)
+        self._keep(statement)
+
+    def _draw(self, purpose):
+        candidates = [one for one in self._operations if one.purpose is purpose]
+        return self._random.choices(candidates, [one.weight for one in candidates])[0].make
+
+    def _draw_change(self):
+        return self._draw(self._choose.one(Purpose.BUILD, Purpose.CHANGE, Purpose.CHANGE))
+
+    def _add(self, draw, run=None):
+        """Tries the operations that `draw` returns until one has had an effect. Returns false if none had."""
+        count = len(self.changes)
+        for _ in range(15):
+            with contextlib.suppress(Inapplicable):
+                made = draw()(self._choose)
+                for step in [made] if isinstance(made, str) else made:
+                    statement = steps.for_postgres(step).replace(" concurrently", "")
+                    if statement.startswith("table ") or UNUSABLE.search(statement) or not (run or self._run_in_source)(statement):
+                        break
+                    self._keep(statement)
+            if len(self.changes) > count:
+                return True
+        return False
+
+    def _run_in_source(self, statement):
+        # A step that is being held may have locks.
+        return not self._source.run(f"set local lock_timeout = '300ms'; {statement}").state
+
+    def _run_in_both(self, statement):
+        if UNUSABLE_AFTER_CUTOVER.search(statement):
+            return False
+        self._source.require("begin")
+        is_accepted = not self._source.run(statement).state and not self._target.run(statement).state
+        self._source.require("commit" if is_accepted else "rollback")
+        return is_accepted
+
+    def _keep(self, statement):
+        self._note(f"{statement};")
+        self.changes.append(statement)
+        if not statement.startswith("insert"):
+            self._read_catalog()
+
+    # -- repeating changes in FileStore
+
+    def repeat_pending(self, waits):
+        """Makes the pending changes in FileStore. Returns the result of the one that it rejects, or None.
+
+        With `waits`, the subscription first gets as far as it can without each change, as it would under a careful administrator.
+        """
+        for statement in self.pending:
+            if waits:
+                self.let_filestore_catch_up()
+            result = self._target.run(statement)
+            self._note(f"-- in FileStore{' after its backlog' * waits}: {statement}{f' -- {result.state} {result.message}' * bool(result.state)}")
+            if result.state:
+                return result
+            self.copied += 1
+        return None
+
+    def let_filestore_catch_up(self):
+        """Resumes the subscription, if there is one, and waits until it has all changes or stops."""
+        for name in self._target.column("select name from fs_subscription_status where state = 'stopped'"):
+            self._target.require(f"alter subscription {name} enable")
+        (mark,) = self._source.column("select pg_logical_emit_message(true, 'test', '')")
+        behind = f"""
+            select from fs_subscription_status s join pg_stat_subscription p on p.subname = s.name
+            where state not in ('stopped', 'disabled') and coalesce(latest_end_lsn, '0/0') < '{mark}'"""
+        wait_until(lambda: not self._target.rows(behind), "FileStore has caught up or stopped")
