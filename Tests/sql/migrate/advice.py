@@ -15,12 +15,16 @@ from . import Failure
 class Cause(enum.Enum):
     INTERRUPTION = "a server or a connection has failed during the step"
     EARLIER_INTERRUPTION = "a server or a connection has failed"
+    EARLIER_KILL = "the statement of a killed step may still be running"
     CONCURRENT_CHANGE = "the schema has changed during the step"
     SHORT_PAUSE = "--max-pause is too short for any cutover"
     SCHEMA_CHANGE = "the schema has changed since it was copied"
     REWRITE = "a schema change may have changed rows without replicating them"
     STRAY_WRITE = "FileStore was written before the cutover"
     ABORT = "an abort has begun"
+    OTHER_STEP = "another step has run at the same time"
+    SKIP = "a later start has left out a table"
+    NEW_COLUMN = "a column was added only in FileStore after the cutover"
     NEW_TABLE = "a table was created after the cutover"
 
 
@@ -36,7 +40,7 @@ ENTRIES = []
 
 
 def error(pattern, *causes):
-    """Registers the reaction to an error that matches the pattern. Without causes, the state of the migration justifies it."""
+    """Registers the reaction to an error that matches the pattern. Without causes, the phase of the migration justifies it."""
 
     def register(follow):
         ENTRIES.append(Entry(follow.__name__.replace("_", " "), pattern, frozenset(causes), follow))
@@ -79,7 +83,8 @@ def copy_again(scenario, tables):
 # -- steps out of order
 
 
-@error(r"the source is not being migrated|the source has new or changed tables|tables are copied\n|the subscription is (missing|disabled)\n")
+@error(r"names only tables that are left out|the source is not being migrated|the source has new or changed tables|tables are copied\n|the subscription is (missing|disabled)\n"
+       r"|`start` has not finished leaving out")
 def start_is_needed(scenario, command, match):
     run_next(scenario, "start")
 
@@ -93,6 +98,11 @@ def step_does_not_fit_the_phase(scenario, command, match):
         run_next(scenario, "cutover")
 
 
+@error(r"another step of this migration is running", Cause.OTHER_STEP, Cause.EARLIER_KILL)
+def another_step_is_running(scenario, command, match):
+    scenario.agenda.insert(0, command.words)
+
+
 @error(r"the cutover has not finished")
 def cutover_is_unfinished(scenario, command, match):
     run_next(scenario, "cutover")
@@ -100,7 +110,7 @@ def cutover_is_unfinished(scenario, command, match):
 
 @error(r"the return to PostgreSQL has not finished")
 def return_is_unfinished(scenario, command, match):
-    run_next(scenario, "abort")
+    run_next(scenario, "abort", "--keep", "postgresql")
 
 
 @error(r"PostgreSQL does not follow FileStore|was made without --replicate-back|PostgreSQL's subscription is disabled")
@@ -156,7 +166,7 @@ def pause_is_too_short(scenario, command, match):
 # -- schema changes
 
 
-@error(r"have changed in PostgreSQL (since they were copied|during the cutover).*--accept-schema-changes", Cause.SCHEMA_CHANGE)
+@error(r"have changed in PostgreSQL (since they were copied|during the cutover).*--accept-schema-changes", Cause.SCHEMA_CHANGE, Cause.SKIP)
 def definitions_have_changed(scenario, command, match):
     make_same_changes(scenario)
     scenario.options["cutover"] = ["--accept-schema-changes"]
@@ -165,6 +175,18 @@ def definitions_have_changed(scenario, command, match):
 @error(r"Make the same (schema )?changes in (both|FileStore)|is not replicated|names no table", Cause.SCHEMA_CHANGE)
 def tables_have_changed(scenario, command, match):
     make_same_changes(scenario)
+
+
+@error(r"^fscluster: FileStore: logical replication target relation \S+ does not exist", Cause.CONCURRENT_CHANGE)
+def table_was_created_during_the_step(scenario, command, match):
+    make_same_changes(scenario)
+
+
+@error(r"Make the same schema changes in (both|PostgreSQL)|PostgreSQL is not following", Cause.NEW_COLUMN)
+def column_is_missing_in_postgres(scenario, command, match):
+    scenario.schema.resolve(scenario.schema.only_in_target)
+    scenario.schema.only_in_target = None
+    scenario.causes.remove(Cause.NEW_COLUMN)
 
 
 @error(r"the subscription is stopped: (.*)", Cause.SCHEMA_CHANGE, Cause.STRAY_WRITE)
@@ -228,6 +250,7 @@ def replication_is_reconnecting(scenario, command, match):
     pass
 
 
-@error(r"run this command again|Check the server|sets the options of this connection|Check the connection string", Cause.INTERRUPTION, Cause.CONCURRENT_CHANGE)
+@error(r"run this command again|Check the server|sets the options of this connection|Check the connection string", Cause.INTERRUPTION, Cause.CONCURRENT_CHANGE,
+       Cause.OTHER_STEP)
 def step_was_disturbed(scenario, command, match):
     scenario.agenda.insert(0, command.words)

@@ -17,9 +17,14 @@ from .servers import FILESTORE
 LEDGERS = ("bank.keyed", "bank.keyless")
 SETUP = """
     create schema bank;
+    create schema attic;
+    create table attic.kinds (id int primary key);
+    insert into attic.kinds values (1);
     create table bank.keyed (id serial primary key, number int not null, touches int default 0, large text);
     alter table bank.keyed alter large set storage external;
-    create table bank.keyless (number int not null, touches int default 0, large text)"""
+    create table bank.keyless (number int not null, touches int default 0, large text, kind int default 1 constraint to_attic references attic.kinds)"""
+# A run may leave this table out of the migration.
+SKIPPABLE = "attic.kinds"
 SESSIONS = 2
 # A sequence can also be used after the cutover has closed its database, so it could not be compared.
 OMITTED = (writes.query, writes.repeat, writes.lock_rows, objects.use_sequence)
@@ -92,6 +97,7 @@ class Application:
                     session.run("set lock_timeout = '3s'; set statement_timeout = '30s'")
                 if home in sessions:
                     choose.catalog = self._schema.catalog
+                    choose.contested = self._schema.focus
                     self._transact(sessions[home], choose, seconds_open)
             except ConnectionError:
                 sessions.pop(home).close()

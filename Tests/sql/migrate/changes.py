@@ -35,6 +35,8 @@ class Schema:
         self._operations = [one for one in OPERATIONS if self.features.issuperset(one.features) and one.make is not tables.truncate]
         self.changes = []
         self.copied = 0
+        # A change after the cutover that PostgreSQL lacks.
+        self.only_in_target = None
         self._read_catalog()
 
     def _read_catalog(self):
@@ -42,6 +44,11 @@ class Schema:
         for relation in self.catalog.relations:
             relation.triggers = [name for name in relation.triggers if not name.startswith("filestore")]
         self._choose.catalog = self.catalog
+
+    @property
+    def focus(self):
+        """The name of the relation that was changed last."""
+        return self._choose.focus
 
     @property
     def pending(self):
@@ -74,6 +81,15 @@ class Schema:
         self._add(self._draw_change, self._run_in_both)
         self.copied = len(self.changes)
 
+    def add_column_in_target(self):
+        for _ in range(5):
+            with contextlib.suppress(Inapplicable):
+                statement = tables.add_column(self._choose)
+                if isinstance(statement, str) and self._run_in_both(statement, ending="rollback"):
+                    self._note(f"-- in FileStore: {statement}")
+                    self.only_in_target = statement
+                    return
+
     def resolve(self, statement):
         """Makes a change in the source that a step has asked for."""
         self._source.require(statement)
@@ -105,12 +121,12 @@ class Schema:
         # A step that is being held may have locks.
         return not self._source.run(f"set local lock_timeout = '300ms'; {statement}").state
 
-    def _run_in_both(self, statement):
+    def _run_in_both(self, statement, ending="commit"):
         if UNUSABLE_AFTER_CUTOVER.search(statement):
             return False
-        self._source.require("begin")
+        self._source.require("begin; set local lock_timeout = '1s'")
         is_accepted = not self._source.run(statement).state and not self._target.run(statement).state
-        self._source.require("commit" if is_accepted else "rollback")
+        self._source.require(ending if is_accepted else "rollback")
         return is_accepted
 
     def _keep(self, statement):

@@ -6,10 +6,15 @@ import re
 from schema import state
 
 from . import Failure
-from .application import LEDGERS
+from .application import LEDGERS, SKIPPABLE
 
 QUERIES = {
     **{part: query for part, query in state.CATALOG_QUERIES.items() if part != "publications"},
+    "options": "select oid::regclass, unnest(reloptions) from pg_class where relnamespace in ({spaces})",
+    # LIKE INCLUDING IDENTITY gives a sequence another type in PostgreSQL 15.
+    "types of sequences": """
+        select seqrelid::regclass, seqtypid::regtype from pg_sequence
+        where seqrelid not in (select objid from pg_depend where classid = 'pg_class'::regclass and deptype = 'i')""",
     "schemas": "select nspname, nspowner::regrole, has_schema_privilege('u1', oid, 'usage') from pg_namespace where oid in ({spaces})",
     "memberships": "select member::regrole || ' ' || roleid::regrole from pg_auth_members where member::regrole::text ~ '^u\\d'",
     "owners of sequences": """
@@ -17,35 +22,61 @@ QUERIES = {
         where classid = 'pg_class'::regclass and deptype in ('a', 'i') and objid in (select oid from pg_class where relkind = 'S' and relnamespace in ({spaces}))""",
 }
 # A dump has no dropped columns, publishing changes replica identities, and a step refreshes materialized views at a time of its own.
-IGNORED_PROPERTIES = {"attnum", "stxkeys", "relreplident", "indisreplident", "relispopulated", "last_value"}
+# Queries of their own compare the last three.
+IGNORED_PROPERTIES = {"attnum", "stxkeys", "relreplident", "indisreplident", "relispopulated", "last_value", "reloptions", "data_type"}
 DEFAULT_PRIVILEGES = re.compile(r"\{(\w+)=(arwdDxt|rwU)/\1\}|\{=([XU])/(\w+),\4=\3/\4\}")
 
 
-def check_move(application, old, new, compares_sequences):
-    """Checks that `new` can replace `old`."""
+def require_equal(what, rows_by_side):
+    (one, first), (other, second) = ((side, collections.Counter(rows)) for side, rows in rows_by_side.items())
+    if first != second:
+        lines = [f"only in {side}: {str(row)[:400]}" for side, rows in ((one, first - second), (other, second - first)) for row in list(rows)[:5]]
+        raise Failure(f"silent difference in {what}", "\n".join(lines))
+
+
+def check_definitions(source, target, restore):
+    """Checks that the catalogs are equal, except for what PostgreSQL itself changes in the database that `restore()` yields.
+
+    Returns whether that exception was needed. For example, a dump does not say that a child has validated an inherited check.
+    """
+    theirs = definitions(source)
+    ours = definitions(target)
+    if theirs == ours:
+        return False
+    with restore() as copy:
+        restored = definitions(copy)
+    for part in QUERIES:
+        require_equal(part, {source.side: (theirs[part] & restored[part]) - ours[part], target.side: ours[part] - theirs[part] - restored[part]})
+        require_equal(part, {source.side: {row[0] for row in theirs[part]}, target.side: {row[0] for row in ours[part]}})
+    return True
+
+
+def check_contents(old, new, compares_sequences):
     objects = {database: state.Objects(database) for database in (old, new)}
-
-    def compare(what, read):
-        first, second = (collections.Counter(read(database, objects[database])) for database in (old, new))
-        if first != second:
-            lines = [f"only in {side.side}: {str(row)[:400]}" for side, rows in ((old, first - second), (new, second - first)) for row in list(rows)[:5]]
-            raise Failure(f"silent difference in {what}", "\n".join(lines))
-
-    check_ledger(application, new)
-    check_writable(old, False)
-    for part, query in QUERIES.items():
-        compare(part, lambda database, objects: definitions(database, query.format_map(vars(objects))))
-    compare("rows", contents)
+    require_equal("rows", {database.side: contents(database, objects[database]) for database in objects})
     if compares_sequences:
-        compare("values of sequences", sequences)
+        require_equal("values of sequences", {database.side: sequences(database, objects[database]) for database in objects})
     if unpopulated := objects[old].stored.keys() - objects[new].stored.keys():
         raise Failure("a materialized view is not populated", str(unpopulated))
 
 
-def definitions(database, query):
-    result = database.require(query)
+def check_selection(source, target, is_skipped):
+    """A table that is left out stays writable in PostgreSQL, and FileStore has no foreign key to it."""
+    if is_skipped == bool(target.rows("select from pg_constraint where conname = 'to_attic'")):
+        raise Failure(f"the foreign key to a table that is {'skipped remains' if is_skipped else 'migrated is missing'}")
+    if is_skipped:
+        source.require(f"delete from {SKIPPABLE} where false")
+
+
+def definitions(database):
+    """Returns the rows of each part of the catalog. Each row begins with the name of an object."""
+    objects = vars(state.Objects(database))
+    return {part: set(comparable_rows(database.require(query.format_map(objects)))) for part, query in QUERIES.items()}
+
+
+def comparable_rows(result):
     for row in result.rows:
-        if "filestore_migration" in row[0] or len(row) == 2 and DEFAULT_PRIVILEGES.fullmatch(row[1] or ""):
+        if re.search("filestore_migration|to_attic", row[0]) or len(row) == 2 and DEFAULT_PRIVILEGES.fullmatch(row[1] or ""):
             continue
         yield tuple(normalized(value) for name, value in zip(result.names, row) if name not in IGNORED_PROPERTIES)
 

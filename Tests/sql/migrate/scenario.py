@@ -3,6 +3,7 @@
 import collections
 import contextlib
 import enum
+import json
 import random
 import re
 import threading
@@ -15,11 +16,11 @@ from .advice import Cause
 from .changes import Schema
 from .servers import FILESTORE, PATIENCE_SECONDS, POSTGRES, wait_until
 
-STEPS_MAX = 60
+STEPS_MAX = 80
 # A step is held only at statements that change or wait for something.
 NOTABLE = re.compile(r"(?!SELECT|SET|SHOW|SAVEPOINT|RELEASE|ROLLBACK|WITH|\s*$)|SELECT (pg_\w+_(slot|message)|pg_advisory|setval)")
 # The usual number of such statements in each step.
-LENGTHS = {"check": 40, "start": 24, "status": 1, "verify": 15, "cutover": 70, "abort": 12, "abort --keep filestore": 10, "abort --keep postgresql": 65}
+LENGTHS = {"check": 40, "start": 24, "start again": 12, "status": 1, "verify": 15, "cutover": 70, "abort": 12, "abort --keep filestore": 10, "abort --keep postgresql": 65}
 # The changes that can give existing rows other values, or can lead a table's rows to another table.
 REWRITING = re.compile(r"(add|drop) column| type |rename|set schema|^drop |attribute|drop expression|^create table")
 
@@ -88,17 +89,19 @@ class Scenario:
         self.options = collections.defaultdict(list)
         # The reasons for errors that last as long as FileStore's database.
         self.causes = set()
-        self.replicates_back = self.random.random() < 0.7
+        self._has_superuser = self.random.random() < 0.9
+        self.replicates_back = self._has_superuser and self.random.random() < 0.75
         self.survivor = "postgresql" if self.replicates_back and self.random.random() < 0.85 else "filestore"
         self.has_way_back = False
         # Without changes, every difference and every stop of the replication is a fault.
-        self._changes_schema = self.random.random() < 0.65
-        self._detours = {Stage.NEW: self.random.randint(0, 1), Stage.FOLLOWING: self.random.randint(1, 5), Stage.SWITCHED: self.random.randint(0, 2),
+        self._changes_schema = self.random.random() < 0.7
+        self._detours = {Stage.NEW: self.random.randint(0, 1), Stage.FOLLOWING: self.random.randint(2, 6), Stage.SWITCHED: self.random.randint(0, 2),
                          Stage.COMPLETE: self.random.randint(0, 3), Stage.RETURNED: self.random.randint(0, 1)}
-        self._holds = self.random.randint(1, 6)
+        self._holds = self.random.randint(2, 8)
         self._commands = []
         self._changes_at_dump = 0
         self._has_unseen_changes = False
+        self._is_skipped = False
         self._restarted = set()
         self._errors = collections.Counter()
 
@@ -107,7 +110,7 @@ class Scenario:
 
     def run(self):
         """Raises `Failure`. The servers can be used again only if it does not."""
-        self.migration, self.source, self.target = self.servers.create_migration()
+        self.migration, self.source, self.target = self.servers.create_migration(self._has_superuser)
         self.name = self.migration.source["dbname"]
         for relay in self.servers.relays.values():
             relay.observe = self._observe
@@ -128,6 +131,8 @@ class Scenario:
             statement = f"alter database {self.name} set filestore.shard_by = '{self.random.choice(['partition', 'schema'])}'"
             self.note(f"{statement};")
             self.source.require(statement)
+        if self.random.random() < 0.1:
+            self._skip_table()
         self.schema = Schema(self._seed, self.source, self.target, self.note)
         self.schema.build()
 
@@ -137,7 +142,9 @@ class Scenario:
         self.application.write(self.random.randint(0, 4))
         if self._detours[self.stage] and (not self.agenda or self.random.random() < 0.3):
             self._detours[self.stage] -= 1
-            self._draw({self._any_step: 4, self._interrupt: 2, self._change_schema: 6 * self._changes_schema, self._write_to_the_copy: 0.5})()
+            is_following = self.stage is Stage.FOLLOWING and self.record_phase() == "following"
+            self._draw({self._any_step: 5, self._interrupt: 1, self._change_schema: 7 * self._changes_schema, self._write_to_the_copy: 0.5 * is_following,
+                        self._abandon: 0.8 * is_following, self._skip_table_later: 0.6 * is_following})()
             self.servers.start_nodes()
         else:
             self._step(self.agenda.pop(0) if self.agenda else self._usual_step(), follows_advice=True)
@@ -164,13 +171,26 @@ class Scenario:
             words += ["--max-pause", "0.000001"]
         self._step(words, follows_advice=False)
 
+    def _abandon(self):
+        self._step(["abort"], follows_advice=False, hold_odds=0.8)
+
+    def _skip_table(self):
+        self.options["check"] = self.options["start"] = ["--skip", f"TABLE {application.SKIPPABLE}"]
+
+    def _skip_table_later(self):
+        if self.random.random() < 0.5:
+            self._step(["start", "--copy-again", application.SKIPPABLE], follows_advice=False, hold_odds=1)
+        self._skip_table()
+        self.causes.add(Cause.SKIP)
+        self._step(["start"], follows_advice=False, hold_odds=0.8)
+
     # -- steps
 
-    def _step(self, words, follows_advice):
+    def _step(self, words, follows_advice, hold_odds=0.55):
         self.counts["steps"] += 1
         if self.counts["steps"] > STEPS_MAX:
             raise Failure("the migration does not end")
-        command = self._start(words)
+        command = self._start(words, hold_odds)
         try:
             self._await(command)
         finally:
@@ -181,7 +201,7 @@ class Scenario:
         self.servers.check_nodes()
         self._conclude(command, follows_advice)
 
-    def _start(self, words):
+    def _start(self, words, hold_odds):
         step = words[0]
         options = list(self.options[step])
         if step == "cutover" and self.replicates_back:
@@ -192,8 +212,11 @@ class Scenario:
         # The administrator accepts only the changes that FileStore has.
         if self.schema.pending and "--accept-schema-changes" in options:
             options.remove("--accept-schema-changes")
-        is_held = self._holds > 0 and not self._commands and self.random.random() < 0.55
-        command = Command(words, options, Hold(self.random.randint(1, LENGTHS.get(" ".join(words), LENGTHS[step])) if is_held else 0))
+        is_held = self._holds > 0 and not self._commands and self.random.random() < hold_odds
+        name = "start again" if words == ["start"] and self.stage is not Stage.NEW else " ".join(words)
+        command = Command(words, options, Hold(self.random.randint(1, LENGTHS.get(name, LENGTHS[step])) if is_held else 0))
+        if self._commands:
+            command.causes.add(Cause.OTHER_STEP)
         if "--max-pause" in words:
             command.causes.add(Cause.SHORT_PAUSE)
         if step == "abort" and self.stage in (Stage.NEW, Stage.FOLLOWING) and "filestore" not in words:
@@ -270,6 +293,8 @@ class Scenario:
                 entry.follow(self, command, match)
         elif follows_advice and command.words[0] == "abort":
             self.agenda.insert(0, command.words)
+        if command.is_killed and self.random.random() < 0.4:
+            self.agenda.insert(0, ["status"])
 
     def _count_repetition(self, command, entry):
         key = (command.words[0], entry.name, re.sub(r"[0-9A-F]+/[0-9A-F]+", "", command.output.rpartition("fscluster: ")[2]), len(self.schema.changes))
@@ -278,6 +303,10 @@ class Scenario:
             raise Failure(f"the advice does not lead on: {entry.name}", self.servers.subscriber_error())
 
     def _succeed(self, words):
+        # These steps say that all is well.
+        if words[0] in ("status", "cutover") and not self._commands and self.record_phase() in ("following", "complete"):
+            with self.application.paused():
+                oracle.check_writable(self.application.home, True)
         if words[0] == "start" and self.stage is Stage.NEW:
             self.stage = Stage.FOLLOWING
         elif words[0] == "cutover" and self.stage is Stage.SWITCHED:
@@ -287,9 +316,12 @@ class Scenario:
         elif words[0] == "abort":
             self.stage = Stage.ENDED
 
+    def _record(self):
+        """Returns the JSON text in which PostgreSQL has the state of the migration."""
+        return "".join(self.source.column("select obj_description(oid, 'pg_namespace') from pg_namespace where nspname = 'filestore_migration'"))
+
     def record_phase(self):
-        comments = self.source.column("select obj_description(oid, 'pg_namespace')::json ->> 'phase' from pg_namespace where nspname = 'filestore_migration'")
-        return comments[0] if comments else None
+        return json.loads(self._record() or "{}").get("phase")
 
     def has_copy(self):
         """Returns whether FileStore has the definitions."""
@@ -316,8 +348,15 @@ class Scenario:
             if self._has_unseen_changes:
                 self.counts["changes that a cutover is documented to miss"] += 1
                 self.schema.repeat_pending(waits=False)
-            # A restart can advance the sequences of the server that has been left.
-            oracle.check_move(self.application, old, new, compares_sequences=old.side not in self._restarted)
+            oracle.check_ledger(self.application, new)
+            oracle.check_writable(old, False)
+            self.counts["definitions that a dump changes"] += oracle.check_definitions(self.source, self.target, lambda: self.servers.restored(self.name))
+            if new is self.target:
+                self._is_skipped = application.SKIPPABLE in self._record()
+                oracle.check_selection(old, new, self._is_skipped)
+            # A restart can advance a server's sequences. If a table has stayed in PostgreSQL, the way back sets none of them back.
+            may_be_ahead = old.side in self._restarted or new is self.source and self._is_skipped
+            oracle.check_contents(old, new, compares_sequences=not may_be_ahead)
             self.application.home = new
         self.schema.copied = len(self.schema.changes)
         self.stage = stage
@@ -340,7 +379,8 @@ class Scenario:
     def _disturb(self, command):
         """Makes something happen while the command is held."""
         may_change = self._changes_schema and not command.has_stopped_writes and self.record_phase() in (None, "following")
-        events = {self._kill: 5, self._lose_reply: 2, self._interrupt: 4, self._open_transaction: 2, self._change_during: 5 * may_change}
+        events = {self._kill: 7, self._lose_reply: 2, self._interrupt: 4, self._open_transaction: 2, self._change_during: 5 * may_change,
+                  self._run_another_step: 1.5 * (command.words[0] in ("start", "cutover"))}
         self.application.write(self.random.randint(0, 3))
         self._draw(events)(command)
 
@@ -351,8 +391,14 @@ class Scenario:
     def _kill(self, command):
         self._event("kill the command")
         command.is_killed = True
+        self.causes.add(Cause.EARLIER_KILL)
         command.process.kill()
         command.process.wait()
+
+    def _run_another_step(self, command):
+        self._event("run another step")
+        command.causes.add(Cause.OTHER_STEP)
+        self._step([self.random.choice(("start", "cutover", "abort"))], follows_advice=False)
 
     def _lose_reply(self, command):
         self._event("lose the reply")
@@ -393,14 +439,15 @@ class Scenario:
         self.servers.stop_node(node, is_crash)
 
     def _write_to_the_copy(self):
-        if self.stage is Stage.FOLLOWING and self.record_phase() == "following":
-            self._event("write to FileStore too early")
-            self.causes.add(Cause.STRAY_WRITE)
-            self.target.run(self.random.choice(("insert into bank.keyless values (0)", "update bank.keyed set large = 'stray'", "delete from bank.keyed")))
+        self._event("write to FileStore too early")
+        self.causes.add(Cause.STRAY_WRITE)
+        self.target.run(self.random.choice(("insert into bank.keyless values (0)", "update bank.keyed set large = 'stray'", "delete from bank.keyed")))
 
     def _change_source(self):
         count = len(self.schema.changes)
-        self.schema.change_source()
+        for _ in range(self.random.choice((1, 1, 2, 3))):
+            self.schema.change_source()
+            self.application.write(self.random.randint(0, 3))
         self.causes.add(Cause.SCHEMA_CHANGE)
         if any(REWRITING.search(statement) for statement in self.schema.changes[count:]):
             self.causes.add(Cause.REWRITE)
@@ -415,14 +462,19 @@ class Scenario:
 
     def _change_schema(self):
         phase = self.record_phase()
-        if self.stage is Stage.COMPLETE and phase == "complete" and self.has_way_back:
+        if self.stage is Stage.COMPLETE and phase == "complete" and self.has_way_back and not self.schema.only_in_target:
             self._change_after_cutover()
         elif self.stage in (Stage.NEW, Stage.FOLLOWING) and phase in (None, "following", "draining"):
-            self._change_before_cutover(self._draw({"only in PostgreSQL": 3, "in both": 1, "in both without writes": 2}) if self.has_copy() else "before the copy")
+            manners = {"only in PostgreSQL": 3, "in both": 1, "in both with a backlog": 1.5, "in both without writes": 1.5}
+            self._change_before_cutover(self._draw(manners) if self.has_copy() else "before the copy")
 
     def _change_before_cutover(self, manner):
         self._event(f"change the schema {manner}")
         is_quiet = manner == "in both without writes"
+        if manner == "in both with a backlog":
+            for name in self.target.column("select name from fs_subscription_status"):
+                self.target.require(f"alter subscription {name} disable")
+            self.application.write(6)
         with self.application.paused() if is_quiet else contextlib.nullcontext():
             self.application.prompt()
             self._change_source()
@@ -436,6 +488,8 @@ class Scenario:
             wait_until(lambda: self.target.rows(f"select from pg_replication_slots where confirmed_flush_lsn >= '{mark}'")
                        or self.source.rows(f"select from pg_stat_subscription where latest_end_lsn >= '{mark}'"), "PostgreSQL has caught up")
             count = len(self.schema.changes)
-            self.schema.change_both()
+            self._draw({self.schema.change_both: 4, self.schema.add_column_in_target: 1})()
+        if self.schema.only_in_target:
+            self.causes.add(Cause.NEW_COLUMN)
         if any(statement.startswith("create table") for statement in self.schema.changes[count:]):
             self.causes.add(Cause.NEW_TABLE)

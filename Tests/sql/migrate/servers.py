@@ -127,11 +127,13 @@ class Servers(contextlib.ExitStack):
 
     # -- databases
 
-    def create_migration(self):
+    def create_migration(self, has_superuser):
         """Returns the driver of the command, whose connections lead through the relays, and direct sessions in its two databases."""
-        migration = Migration(self.source, self.cluster, f"shop{next(self._numbers)}", clauses="template fixtures strategy file_copy")
-        name = migration.source["dbname"]
+        name = f"shop{next(self._numbers)}"
+        migration = Migration(self.source, self.cluster, name, None if has_superuser else "keeper", "template fixtures strategy file_copy")
         source = Database(POSTGRES, conninfo_to_dict(self.source.connection_string(name)))
+        if not has_superuser:
+            source.require("alter role keeper bypassrls; grant admin, u1, u2 to keeper")
         target = Database(FILESTORE, {**migration.target, "user": "admin", "password": self.cluster.token})
         migration.source = {**migration.source, "port": self.relays[POSTGRES].port, "sslmode": "disable"}
         migration.target = {**migration.target, "host": self.cluster.host, "port": self.relays[FILESTORE].port, "sslmode": "disable"}
@@ -148,12 +150,12 @@ class Servers(contextlib.ExitStack):
 
     def drop_target(self, name):
         self.administration.require(f"drop database if exists {name} with (force)")
-        self.administration.require("drop role if exists u1, u2")
+        self.administration.require("drop role if exists u1, u2, keeper")
 
     def drop_source(self, name):
         with self.source.connect() as connection:
             connection.execute(f"drop database {name} with (force)")
-            connection.execute("revoke u1 from u2")
+            connection.execute("revoke u1 from u2; drop role if exists keeper")
 
     # -- interruptions
 
@@ -187,6 +189,17 @@ class Servers(contextlib.ExitStack):
         command = [FSCLUSTER, "check", "--json", "--directory", self.cluster.path]
         report = wait_until(lambda: subprocess.run(command, capture_output=True, timeout=PATIENCE_SECONDS).stdout, "fscluster check has a result")
         return json.loads(report)["problems"]
+
+    @contextlib.contextmanager
+    def restored(self, name):
+        """Yields a database of PostgreSQL that has loaded a dump of the definitions of another."""
+        programs = self.source.programs
+        with self.source.connect() as connection, contextlib.closing(Database(POSTGRES, conninfo_to_dict(self.source.connection_string("restored")))) as copy:
+            connection.execute("create database restored")
+            script = subprocess.check_output([f"{programs}/pg_dump", "-s", "--no-publications", "--no-subscriptions", self.source.connection_string(name)])
+            subprocess.run([f"{programs}/psql", "-X", self.source.connection_string("restored")], input=script, capture_output=True, check=True)
+            yield copy
+            connection.execute("drop database restored with (force)")
 
     def subscriber_error(self):
         """Returns the last error of PostgreSQL's subscription."""
