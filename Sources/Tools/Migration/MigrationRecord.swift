@@ -30,6 +30,15 @@ struct MigrationRecord: Codable {
   var identities: [String: String] = [:]
   /// Nil for everything. Only that of the source's record counts.
   var selection: Selection?
+  /// The tables that a later `start` has left out, until it has dropped their foreign keys in the target. Only in the source's record.
+  var unreleasedTables: [String]?
+
+  func requireReleased() throws {
+    guard let tables = unreleasedTables else { return }
+    throw CommandError.failed(
+      "`start` has not finished leaving out \(Pretty.printable(tables.abridged))",
+      next: "Run `fscluster migrate start` again.")
+  }
 
   static func origin(of source: MigratedDatabase) throws -> String {
     try source.value(
@@ -103,6 +112,14 @@ struct StartedMigration {
   func withPauseLimit(_ body: () throws -> Void) throws {
     let deadline = Monotonic.now() + options.pauseSecondsMax
     try source.withDeadline(deadline) { try target.withDeadline(deadline, body) }
+  }
+
+  /// Removes the fence that an interrupted return to the source has left in the target. The phase must not be `returned`.
+  func reopenTarget() throws {
+    let fence = WriteFence(database: target)
+    guard try fence.exists() else { return }
+    try fence.remove()
+    Console.note("FileStore accepts writes again.")
   }
 
   /// Records in the target that it takes the writes. This must precede the removal of the forward subscription, or `start` could

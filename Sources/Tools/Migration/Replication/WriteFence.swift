@@ -14,6 +14,8 @@ struct WriteFence {
   static let trigger = "filestore_migration_fence"
   private static let function = "\(MigrationRecord.schema).fence()"
   private static let isInstalled = "c.oid IN (SELECT tgrelid FROM pg_trigger WHERE tgname = '\(trigger)')"
+  private static let isActive =
+    "c.oid IN (SELECT tgrelid FROM pg_trigger WHERE tgname = '\(trigger)' AND tgenabled = 'A')"
   /// How long open transactions may take to finish before their sessions are ended.
   private static let graceSeconds = 0.5
 
@@ -36,9 +38,8 @@ struct WriteFence {
   /// Adds the missing triggers. Each waits for the writers of its table.
   func install(isOpen: Bool) throws {
     try database.query(statement(isOpen: isOpen))
-    let isActive = "c.oid IN (SELECT tgrelid FROM pg_trigger WHERE tgname = '\(Self.trigger)' AND tgenabled = 'A')"
     let installed = Set(try database.relations(where: Self.isInstalled))
-    for table in try database.relations(where: "c.relkind IN ('r', 'p') AND NOT \(isActive)") {
+    for table in try unfencedTables() {
       let creation = """
         CREATE TRIGGER \(Self.trigger) BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON \(table)
         FOR EACH STATEMENT EXECUTE FUNCTION \(Self.function);
@@ -53,6 +54,21 @@ struct WriteFence {
       try database.queryLocking(table.quotedName, "DROP TRIGGER \(Self.trigger) ON \(table.quotedName)")
     }
   }
+
+  private func unfencedTables() throws -> [String] {
+    try database.relations(where: "c.relkind IN ('r', 'p') AND NOT \(Self.isActive)")
+  }
+
+  /// Throws if a trigger has been disabled or dropped since `install`. The comparison of the schemas ignores these triggers.
+  func requireComplete() throws {
+    guard let table = try unfencedTables().first else { return }
+    throw CommandError.failed(
+      "\(Pretty.printable(table)) would still accept writes, because its trigger \(Self.trigger) is disabled or missing",
+      next: "Do not create tables or disable triggers during this step, and run this command again.")
+  }
+
+  /// Returns whether any table has the trigger.
+  func exists() throws -> Bool { try !database.relations(where: Self.isInstalled).isEmpty }
 
   func remove() throws {
     try database.query(statement(isOpen: true))

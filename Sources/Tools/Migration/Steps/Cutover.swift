@@ -28,6 +28,7 @@ struct Cutover {
       try MaterializedViews.refresh(migration.forward, inOrderOf: schema.dump)
       try switchWrites(versions, digests: schema.digests, replicatesBack: replicatesBack)
     }
+    try migration.reopenTarget()
     Console.out("PostgreSQL rejects writes, and FileStore has all of them. Connect the application to FileStore now.")
     try migration.recordCutoverInTarget()
     try migration.forward.remove()
@@ -43,6 +44,7 @@ struct Cutover {
   }
 
   private func prepare(acceptsSchemaChanges: Bool) throws -> SourceSchema {
+    try migration.record.requireReleased()
     let layouts = try TableLayouts.requireEqual(source, migration.target)
     try SubscriptionProgress(migration.forward).requireCopied(tables: layouts.tables.count)
     try requireAllReplicated()
@@ -123,6 +125,7 @@ struct Cutover {
         try fence.waitForWriters()
         try compared.requireCurrent(in: migration)
         try requireAllReplicated()
+        try fence.requireComplete()
         try sequences.copy()
         try migration.forward.drain()
         try SuspendedConstraints(target: migration.target).restoreOnDomains()

@@ -52,19 +52,33 @@ struct FirstCopy {
     try preflight.checkTables()
     try preflight.requireNoProblems()
     record.selection = selection
-    guard selection != earlier else { return }
-    try release(leftOut: source.leftOut)
+    if selection != earlier {
+      // The record comes first. Otherwise an interruption could leave a table in the migration without its foreign keys.
+      record.unreleasedTables = try (stored.unreleasedTables ?? []) + copiedTables(among: source.leftOut)
+      if record.unreleasedTables == [] { record.unreleasedTables = nil }
+      try source.query(record.updateStatement)
+    }
+    guard let tables = record.unreleasedTables else { return }
+    try release(tables)
+    record.unreleasedTables = nil
     try source.query(record.updateStatement)
   }
 
-  /// Drops the target's foreign keys from and to the tables that the recorded selection still includes. Their rows become stale,
-  /// so after the cutover these keys would reject valid writes. The tables remain, because the subscription may still write to them.
-  private func release(leftOut: [ListedRelation]) throws {
+  /// Returns the quoted names of the tables that the target has under the recorded selection.
+  private func copiedTables(among tables: [ListedRelation]) throws -> [String] {
     let target = try StartedMigration(source, options).target
     defer { target.close() }
     let migrated = Set(try target.relations(where: "c.relkind IN ('r', 'p')"))
-    for table in leftOut where migrated.contains(table.quotedName) {
-      let oid = PGQuoting.literal(table.quotedName) + "::regclass"
+    return tables.map(\.quotedName).filter { migrated.contains($0) }
+  }
+
+  /// Drops the target's foreign keys from and to the tables. Their rows become stale, so after the cutover these keys would reject
+  /// valid writes. The tables remain, because the subscription may still write to them.
+  private func release(_ tables: [String]) throws {
+    let target = try StartedMigration(source, options).target
+    defer { target.close() }
+    for table in tables where try target.value("SELECT to_regclass(\(PGQuoting.literal(table))) IS NOT NULL") == "t" {
+      let oid = PGQuoting.literal(table) + "::regclass"
       let keys = try target.query(
         """
         SELECT conrelid::regclass::text, conname FROM pg_constraint
@@ -75,12 +89,12 @@ struct FirstCopy {
         Console.note(Pretty.printable("Dropped the foreign key \(key[1]) of \(key[0]) in FileStore."))
       }
       // An unfinished copy may have suspended further keys.
-      for addition in try SuspendedConstraints(target: target).discardForeignKeys(of: table.quotedName) {
+      for addition in try SuspendedConstraints(target: target).discardForeignKeys(of: table) {
         Console.note(Pretty.printable("This foreign key is not restored in FileStore: \(addition)"))
       }
       Console.note(
         Pretty.printable(
-          "\(table.quotedName) is no longer replicated, and its rows in FileStore become stale. Drop or empty it there after this step."
+          "\(table) is no longer replicated, and its rows in FileStore become stale. Drop or empty it there after this step."
         ))
     }
   }

@@ -9,14 +9,16 @@ struct SubscriptionProgress {
   let rowsCopied: Int
   let error: String
   private let remedy: String
+  private let errorCode: String
 
   init(_ link: ReplicationLink) throws {
     let rows = try link.subscriber.query(
       """
-      SELECT state, tables, tables_ready, copying_table, rows_copied, concat_ws(': ', error, error_detail), remedy
+      SELECT state, tables, tables_ready, copying_table, rows_copied, concat_ws(': ', error, error_detail), remedy,
+        error_code
       FROM fs_subscription_status WHERE name = '\(link.name)'
       """)
-    let row: [String] = (rows.first ?? ["missing", "", "", "", "", "", ""]).map(Pretty.printable)
+    let row: [String] = (rows.first ?? ["missing", "", "", "", "", "", "", ""]).map(Pretty.printable)
     state = row[0]
     tables = Int(row[1]) ?? 0
     tablesReady = Int(row[2]) ?? 0
@@ -24,6 +26,7 @@ struct SubscriptionProgress {
     rowsCopied = Int(row[4]) ?? 0
     error = row[5]
     self.remedy = row[6]
+    errorCode = row[7]
   }
 
   var text: String {
@@ -36,7 +39,20 @@ struct SubscriptionProgress {
     guard ["missing", "disabled", "stopped"].contains(state) else { return nil }
     return .failed(
       "the subscription is \(state)" + (error.isEmpty ? "" : ": \(error)"),
-      next: (remedy.isEmpty ? "" : remedy + " ") + "`fscluster migrate start` resumes the migration.")
+      next: (remedy.isEmpty ? "" : remedy + " ") + "`fscluster migrate start` resumes the migration." + alternative)
+  }
+
+  /// The subscription's own remedy assumes that the target lacks a schema change. But it also stops at the rows from before a change
+  /// that both databases already have.
+  private var alternative: String {
+    if errorCode == "42P01", error.contains("target relation") {
+      return """
+         If both databases have dropped or renamed the table, create an empty one of that name in FileStore, enable the \
+        subscription, and drop the table again when `status` shows no lag.
+        """
+    }
+    let concernsRows = ["22", "23", "P0002"].contains { errorCode.hasPrefix($0) } || error.contains("column")
+    return concernsRows ? " If both databases have the same schema, add --copy-again schema.table." : ""
   }
 
   func requireRunning() throws {
@@ -67,8 +83,18 @@ struct MigrationStatus: Encodable {
     name = migration.record.name
     phase = migration.record.phase.rawValue
     switch migration.record.phase {
-    case .following: try describe(forward: migration.forward)
-    case .complete: try describe(backward: migration.backward)
+    case .following:
+      try describe(forward: migration.forward)
+      try report(migration.record.requireReleased)
+    case .complete:
+      try describe(backward: migration.backward)
+      if try WriteFence(database: migration.target).exists() {
+        problem = "the return to PostgreSQL has not finished, and FileStore may reject writes"
+        remedy = """
+          Run `fscluster migrate abort --keep postgresql` again, unless it is still running. To stay in FileStore, run \
+          `fscluster migrate cutover`.
+          """
+      }
     case .draining, .switched:
       problem = "the cutover has not finished, and PostgreSQL rejects writes"
       remedy = "Run `fscluster migrate cutover` again, unless it is still running."
@@ -102,11 +128,16 @@ struct MigrationStatus: Encodable {
     guard try link.subscription.exists() else { return }
     replication = "back to PostgreSQL"
     let wayBack = WayBack(link: link)
-    do {
+    try report {
       try wayBack.requireResumable()
       try wayBack.requireWorker()
       try wayBack.requireAllTables()
-    } catch let failure as CommandError {
+    }
+  }
+
+  /// Makes the failure of a check the problem of the migration.
+  private mutating func report(_ check: () throws -> Void) throws {
+    do { try check() } catch let failure as CommandError {
       problem = failure.message
       remedy = failure.next
     }

@@ -41,6 +41,7 @@ struct Teardown {
   /// A cutover in the other direction.
   private func moveBack() throws {
     var migration = try StartedMigration(source, options)
+    try migration.reopenTarget()
     let link = migration.backward
     try TableLayouts.requireEqual(source, migration.target)
     guard try link.subscription.exists() else {
@@ -62,6 +63,7 @@ struct Teardown {
       try wayBack.requireAllTables()
       try link.drain()
       try compared.requireCurrent(in: migration)
+      try fence.requireComplete()
       var sequences = SequenceCopier(link)
       try sequences.copy()
     } catch {
