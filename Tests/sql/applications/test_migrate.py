@@ -192,6 +192,66 @@ class Migrate(unittest.TestCase):
         self.step("cutover", "--accept-schema-changes")
         self.migration.check_equal()
 
+    def test_a_fence_that_is_disabled_during_the_cutover_is_noticed(self):
+        self.create("unfenced")
+        self.step("start")
+        program = self.server.directory / "pg_dump_and_disable"
+        program.write_text(f"""#!/bin/sh
+            {self.server.programs}/pg_dump "$@" || exit
+            for last; do :; done
+            {self.server.programs}/psql -X -c 'alter table log disable trigger user' "$last" >&2""")
+        program.chmod(0o755)
+        self.assertIn('"log" would still accept writes', self.step("cutover", "--pg-dump", program, codes=(1,)))
+        self.step("cutover")
+        self.assertRaises(psycopg.errors.ReadOnlySqlTransaction, self.source, "delete from log")
+        self.step("abort", "--keep", "filestore")
+
+    def kill_at_the_record(self, *words):
+        """Kills a step when it first changes the migration's record in PostgreSQL."""
+        waiting = "from pg_stat_activity where wait_event = 'object'"
+        with psycopg.connect(**self.migration.source) as blocker:
+            blocker.execute("comment on schema filestore_migration is ''")
+            with self.migration.spawn(*words) as step:
+                try:
+                    self.cluster.wait(lambda: self.source(f"select 1 {waiting}"), "the step changes its record", pause=0.2)
+                finally:
+                    step.kill()
+            self.source(f"select pg_terminate_backend(pid) {waiting}")
+            self.cluster.wait(lambda: not self.source(f"select 1 {waiting}"), "the step's session has ended", pause=0.2)
+            blocker.rollback()
+
+    def test_a_killed_return_is_reported_and_can_be_given_up(self):
+        self.create("undecided")
+        self.step("start")
+        self.step("cutover", "--replicate-back")
+        self.kill_at_the_record("abort", "--keep", "postgresql")
+        self.assertRaises(psycopg.errors.ReadOnlySqlTransaction, self.target, "delete from log")
+        self.assertIn("the return to PostgreSQL has not finished", self.step("status", codes=(3,)))
+        self.step("cutover")
+        self.target("delete from log")
+        self.step("abort", "--keep", "postgresql")
+        self.migration.check_equal()
+
+    def test_a_killed_start_skips_a_table_wholly_or_not_at_all(self):
+        self.create("halved")
+        self.source("create table orders (item int references items)")
+        keys = "select conname from pg_constraint where contype = 'f'"
+        skip = "start", "--skip", "TABLE public.items"
+        self.step("start")
+        self.kill_at_the_record(*skip)
+        self.assertEqual(self.target(keys), [("orders_item_fkey",)])
+        with psycopg.connect(**self.migration.target) as blocker:
+            blocker.execute("lock table orders")
+            with self.migration.spawn(*skip) as step:
+                try:
+                    self.cluster.wait(lambda: "has not finished leaving out" in self.step("status", codes=(3,)), "the selection is recorded", pause=0.5)
+                finally:
+                    step.kill()
+        self.assertIn("has not finished leaving out", self.step("cutover", "--accept-schema-changes", codes=(1,)))
+        self.step("start")
+        self.assertEqual(self.target(keys), [])
+        self.step("abort")
+
     def test_a_copy_of_the_source_is_not_taken_for_the_source(self):
         self.create("original")
         self.step("start")

@@ -15,7 +15,7 @@ from schema.__main__ import duration
 
 from . import Failure
 from .scenario import Scenario
-from .servers import Servers
+from .servers import Servers, nodes_of
 
 
 def parse_arguments():
@@ -27,10 +27,6 @@ def parse_arguments():
     parser.add_argument("--jobs", type=int, default=1, help="the number of runs side by side, each on its own servers")
     parser.add_argument("--verbose", action="store_true", help="also print the transcripts of the runs that pass")
     return parser.parse_args()
-
-
-def nodes_of(seed):
-    return 3 if seed % 5 == 0 else 1
 
 
 class Search:

@@ -152,6 +152,11 @@ def source_has_problems(scenario, command, match):
     return None
 
 
+@error(r"would still accept writes", Cause.CONCURRENT_CHANGE)
+def fence_was_disabled(scenario, command, match):
+    pass
+
+
 @error(r"could not be replicated back")
 def table_cannot_be_replicated_back(scenario, command, match):
     scenario.replicates_back = False
@@ -215,6 +220,19 @@ def discard_changes(scenario, table, schema):
 @error(r"found differences.*--copy-again", Cause.REWRITE, Cause.STRAY_WRITE)
 def rows_differ(scenario, command, match):
     copy_again(scenario, [name.replace('"', "") for name in re.findall(r"^differs +(\S+):", command.output, re.MULTILINE)])
+
+
+@error(r"found differences.*--accept 'COLUMN")
+def generated_column_differs(scenario, command, match):
+    """An update through a parent can store any value in a column of PostgreSQL that only the child generates."""
+    for table, column in re.findall(r"FileStore computes COLUMN (\S+)\.(\w+) differently", command.output):
+        if not scenario.source.rows(f"""
+                select from pg_inherits join pg_attribute on attrelid = inhparent
+                where inhrelid = '{table}'::regclass and attname = '{column}' and attgenerated = ''"""):
+            raise Failure("FileStore computes a generated column differently")
+        scenario.schema.resolve(f"alter table {table} alter column {column} drop expression")
+    scenario.causes |= {Cause.SCHEMA_CHANGE, Cause.REWRITE}
+    make_same_changes(scenario)
 
 
 @error(r"PostgreSQL does not follow all tables.*ALTER PUBLICATION (\w+)", Cause.NEW_TABLE)

@@ -26,6 +26,10 @@ NODE_SETTINGS = {"FILESTORED_BUSY_POLL": "off", "FILESTORED_CORES": "1", "FILEST
 SOURCE_SETTINGS = {"log_statement": "none", "autovacuum": "off", "full_page_writes": "off", "deadlock_timeout": "'100ms'", "log_line_prefix": "'%b: '"}
 
 
+def nodes_of(seed):
+    return 3 if seed % 5 == 0 else 1
+
+
 def wait_until(condition, what):
     """Returns the first true result of `condition`."""
     deadline = time.monotonic() + PATIENCE_SECONDS
