@@ -120,7 +120,7 @@ struct MigrationStatus: Encodable {
       remedy = "The subscription continues when the cause is gone."
     } else if let table = try link.tables.missingTables().first {
       problem = "the table \(Pretty.printable(table)) is not replicated"
-      remedy = "Create it in FileStore, and run `fscluster migrate start`."
+      remedy = "Create it in FileStore if it is missing there, and run `fscluster migrate start`."
     }
   }
 
