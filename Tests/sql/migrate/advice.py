@@ -129,6 +129,7 @@ def abort_is_unfinished(scenario, command, match):
 @error(r"(\S+) already has rows in FileStore", Cause.ABORT, Cause.SCHEMA_CHANGE)
 def table_must_be_truncated(scenario, command, match):
     scenario.target.require(f"set local session_replication_role = replica; truncate {match[1]} cascade")
+    run_next(scenario, "start")
 
 
 # -- obstacles
@@ -177,8 +178,13 @@ def definitions_have_changed(scenario, command, match):
     scenario.options["cutover"] = ["--accept-schema-changes"]
 
 
-@error(r"Make the same (schema )?changes in (both|FileStore)|is not replicated|names no table", Cause.SCHEMA_CHANGE)
+@error(r"Make the same (schema )?changes in (both|FileStore)|names no table", Cause.SCHEMA_CHANGE)
 def tables_have_changed(scenario, command, match):
+    make_same_changes(scenario)
+
+
+@error(r"Problem +the table \S+ is not replicated", Cause.EARLIER_KILL, Cause.ABORT, Cause.SCHEMA_CHANGE)
+def table_is_not_published(scenario, command, match):
     make_same_changes(scenario)
 
 

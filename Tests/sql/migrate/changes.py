@@ -16,8 +16,8 @@ FEATURES = (
     "rich types", "partitions", "inheritance", "foreign keys", "unique", "exclusion", "checks", "deferral", "indexes", "generated", "sequences",
     "domains", "enums", "composites", "views", "materialized views", "triggers", "routines", "policies", "roles", "schemas", "truncate", "copy",
     "merge", "upserts", "maintenance", "column types", "renames", "drops")
-# A refresh of such a view would fail in either database, once the writes have made duplicates.
-UNUSABLE = re.compile(r"^create unique index .*on (only )?(\w+\.)?m\d|^vacuum")
+# The writes would make a refresh fail at such an index, and a deferred trigger that writes can call itself for ever.
+UNUSABLE = re.compile(r"^create unique index .*on (only )?(\w+\.)?m\d|^create constraint trigger .*tf\d")
 # After the cutover, these would fill a column differently in each database, or open PostgreSQL's tables.
 UNUSABLE_AFTER_CUTOVER = re.compile(r"add column .*(serial|identity|nextval)|^create table .* as select|trigger (user|filestore)|(always|replica) trigger")
 

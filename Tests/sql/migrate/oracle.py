@@ -46,8 +46,9 @@ def check_definitions(source, target, restore):
     with restore() as copy:
         restored = definitions(copy)
     for part in QUERIES:
-        require_equal(part, {source.side: (theirs[part] & restored[part]) - ours[part], target.side: ours[part] - theirs[part] - restored[part]})
-        require_equal(part, {source.side: {row[0] for row in theirs[part]}, target.side: {row[0] for row in ours[part]}})
+        kept = {row[0] for row in restored[part]} - {row[0] for row in ours[part]}
+        missing = {row for row in theirs[part] - ours[part] if row in restored[part] or row[0] in kept}
+        require_equal(part, {source.side: missing, target.side: ours[part] - theirs[part] - restored[part]})
     return True
 
 
