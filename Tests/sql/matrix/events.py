@@ -1,0 +1,533 @@
+"""The events. Docs/Operating/Features-and-events.md describes each one for users, under the same name."""
+
+import base64
+import contextlib
+import dataclasses
+import json
+import os
+import pathlib
+import re
+import subprocess
+import unittest.mock
+
+from client import NODES, retrying
+from cluster import encode
+
+from . import catalog
+from .limits import DIFFERENCE
+from .site import SECONDS_MAX, Failure
+
+EVENTS = {}
+
+
+class Event:
+    """An event happens between the two changes of each script, and again before the validation.
+
+    A subclass registers itself under its name. It asserts that it has really happened wherever a silent no-op would be possible.
+    """
+
+    # Environment variables of the nodes.
+    settings = {}
+    # Whether the event can happen to tables in the typed format.
+    applies_to_typed = True
+
+    def __init_subclass__(cls, name=None):
+        if name:
+            EVENTS[name] = cls
+
+    def __init__(self, trial):
+        self.trial = trial
+
+    @property
+    def site(self):
+        return self.trial.site
+
+    def create_site(self):
+        return self.trial.new_site(self.settings)
+
+    def before_set_up(self):
+        pass
+
+    def after_set_up(self):
+        pass
+
+    def occur(self):
+        pass
+
+    def occur_again(self):
+        self.occur()
+
+    def finish(self):
+        """Prepares the cluster for `fscluster check`."""
+
+
+class Nothing(Event, name="none"):
+    pass
+
+
+# -- Nodes
+
+class Restart(Event, name="restart"):
+    def restart(self, stop):
+        with self.trial.preserving_all():
+            self.trial.disconnect()
+            stop()
+            self.site.start()
+
+    def occur(self):
+        self.restart(self.site.cluster.kill_all)
+
+    def occur_again(self):
+        self.restart(lambda: [self.site.cluster.stop(node) for node in NODES])
+
+
+class Failover(Event, name="failover"):
+    """The sessions are on n1, and stay open. The next phase runs while the former leader is down."""
+
+    def kill_leader(self, node):
+        with self.trial.preserving_all():
+            self.site.move_leaders(node)
+            self.site.cluster.kill(node)
+            self.site.wait_for_leaders()
+
+    def occur(self):
+        self.kill_leader(2)
+
+    def occur_again(self):
+        self.site.start(2)
+        self.kill_leader(3)
+
+    def finish(self):
+        self.site.start(3)
+
+
+class Follower(Event, name="follower"):
+    """The sessions are on n1."""
+
+    def before_set_up(self):
+        self.site.move_leaders(2)
+
+    after_set_up = occur = before_set_up
+
+
+class FourLanes(Event, name="lanes"):
+    settings = {"FILESTORED_CORES": "4", "FILESTORED_SESSION_LANES": "spread"}
+
+    def occur(self):
+        self.site.move_leaders(self.site.node)
+        lanes = {shard.get("leader_lane") for shard in self.site.shards()}
+        assert len(lanes) > 1, f"only these lanes lead shards: {lanes}"
+
+
+class Upgrade(Event, name="upgrade"):
+    """The second change runs on the new programs at the old cluster version."""
+
+    def create_site(self):
+        provider = pathlib.Path(__file__).resolve().parents[2] / "upgrade/previous-release"
+        folder = os.environ.get("FS_PREVIOUS_RELEASE") or subprocess.check_output([provider], text=True).strip()
+        with unittest.mock.patch.multiple("cluster", FILESTORED=f"{folder}/filestored", FSCLUSTER=f"{folder}/fscluster"):
+            return super().create_site()
+
+    def version(self):
+        return retrying(self.site.client().call, "GET", "/v1/upgrade").json["cluster_version"]
+
+    def occur(self):
+        with self.trial.preserving_all():
+            self.trial.disconnect()
+            for node in NODES:
+                self.site.cluster.stop(node)
+                self.site.start(node)
+
+    def occur_again(self):
+        with self.trial.preserving_all():
+            old = self.version()
+            self.site.shell("fscluster upgrade finalize --yes")
+            self.site.cluster.wait(lambda: self.site.database.metrics("cluster_version")[0] == len(NODES) * (old + 1), "all nodes know the version")
+
+
+# -- Shards
+
+class Split(Event, name="split"):
+    """Detaches every table and index, and splits it at its middle key. Merges the shards again the second time."""
+
+    def __init__(self, trial):
+        super().__init__(trial)
+        self.split_tables = []
+
+    def stored_names(self, feature):
+        names = catalog.relations(feature, "rm") + catalog.relations(feature, "i", "not exists (select from pg_index where indexrelid = c.oid and indisprimary)")
+        return [self.site.client().stored_name(f"{feature.database}.public.{name}") for name in names]
+
+    def split(self, feature):
+        database = self.site.database
+        for table in self.stored_names(feature):
+            if table.startswith("sql."):
+                database.detach(table)
+                keys = [row["key"] for row in self.site.storage().call("GET", f"/v1/tables/{table}/rows?columns=key").json["rows"]]
+                keys = [encode(base64.b64decode(key)[:200]) for key in keys]
+            else:
+                keys = [row["id"] for row in self.site.client().call("GET", f"/v1/tables/{table}/rows?columns=id").json["rows"]]
+            if keys:
+                database.split(table, 0, keys[len(keys) // 2])
+                self.split_tables.append(table)
+            database.spread_leaders(table)
+
+    def merge(self, feature):
+        for table in self.stored_names(feature):
+            if table in self.split_tables:
+                self.site.database.merge(table, 0)
+
+    def occur(self):
+        with self.trial.preserving_all():
+            self.trial.each(self.split)
+        assert self.split_tables
+
+    def occur_again(self):
+        with self.trial.preserving_all():
+            self.trial.each(self.merge)
+
+
+class Rewriting(Event):
+    def rewrite(self, *statements, tables=catalog.top_tables):
+        """Runs the statements for each table, and checks that the feature's main table has got other storage."""
+        def storage(feature):
+            leaf, = feature.session().column(f"select coalesce(min(relid::text), '{feature.main_table}') from pg_partition_tree('{feature.main_table}') where isleaf")
+            return self.site.client().stored_name(f"{feature.database}.public.{leaf}")
+
+        def rewrite(feature):
+            before = storage(feature)
+            for table in tables(feature):
+                for statement in statements:
+                    feature.session().rows(statement.format(table=table))
+            assert storage(feature) != before, f"{feature.name} was not rewritten"
+
+        with self.trial.preserving_all():
+            self.trial.each(rewrite)
+
+
+def stored_tables(feature):
+    return catalog.relations(feature, "r")
+
+
+class Move(Rewriting, name="move"):
+    def occur(self):
+        self.rewrite("alter table only {table} set (colocation = '{table}')", tables=stored_tables)
+
+    def occur_again(self):
+        self.rewrite("alter table only {table} reset (colocation)", tables=stored_tables)
+
+
+class Rewrite(Rewriting, name="rewrite"):
+    def occur(self):
+        self.rewrite("alter table {table} add noise float8 default random()", "alter table {table} drop noise")
+
+    def occur_again(self):
+        self.rewrite("alter table only {table} set (auto_split = false)", tables=stored_tables)
+
+
+# -- Definitions
+
+KINDS = {"r": "table", "p": "table", "v": "view", "m": "materialized view", "S": "sequence", "i": "index", "I": "index", "c": "type"}
+
+
+class Rename(Event, name="rename"):
+    """As in PostgreSQL, the quoted body of a routine does not follow a new name. So the names that occur in one stay."""
+
+    def rename(self, feature):
+        routines = catalog.routines(feature)
+        kept = set(re.findall(r"\w+", " ".join(body or "" for _, _, body in routines)))
+        commands = [(name, f"alter {KINDS[kind]} {relation} rename {'attribute' if kind == 'c' else 'column'} {name}")
+                    for kind, relation, name in catalog.columns(feature)]
+        commands += [(name, f"alter routine {signature} rename") for name, signature, _ in routines]
+        commands += [(name, f"alter type {name} rename") for name in catalog.types(feature)]
+        commands += [(name, f"alter {KINDS[kind]} {name} rename") for kind in "rpvmSiI" for name in catalog.relations(feature, kind)]
+        names = {name: f"{name}_r" for name, _ in commands if name not in kept}
+        feature.session().rows("; ".join(f"{command} to {names[name]}" for name, command in commands if name in names))
+        feature.renamings.append(names)
+
+    def occur(self):
+        with self.trial.preserving(lambda feature: {(re.sub(r"(_r)+$", "", name), *digest) for name, *digest in catalog.rows(feature)}):
+            self.trial.each(self.rename)
+
+
+class Owner(Event, name="owner"):
+    def give_away(self, feature):
+        # The sequence of a column follows its table.
+        free = "not (relkind = 'S' and exists (select from pg_depend where objid = c.oid and deptype in ('a', 'i')))"
+        objects = [f"{KINDS[kind]} {name}" for kind in "rpvmS" for name in catalog.relations(feature, kind, free)]
+        objects += [f"type {name}" for name in catalog.types(feature)] + [f"routine {signature}" for _, signature, _ in catalog.routines(feature)]
+        feature.session().rows("; ".join(f"alter {one} owner to keeper" for one in objects))
+
+    def occur(self):
+        with self.trial.preserving_all():
+            self.trial.each(self.give_away)
+
+    def occur_again(self):
+        # This includes the databases of features that have failed, so that the role can be dropped.
+        with self.trial.preserving(catalog.rows):
+            for database in {feature.database for feature in self.trial.features}:
+                self.site.execute("reassign owned by keeper to heir", database)
+            self.site.execute("drop role keeper")
+
+
+def hash_partitions(table, schema="public"):
+    return "; ".join(f"create table {schema}.{table}_{n} partition of {schema}.{table} for values with (modulus 2, remainder {n})" for n in (0, 1))
+
+
+class Partitions(Event, name="partitions"):
+    """Changes the scripts, so that each table whose first column is `id` is partitioned by it."""
+
+    applies_to_typed = False
+    # The list of columns, with up to three further levels of parentheses.
+    DEFINITION = re.compile(r"(create table (\w+) \(id (?:[^()]|\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\))*\))( with .*)?")
+
+    def partitioned(self, step):
+        if "source" in step.options or not (match := self.DEFINITION.fullmatch(step.text)):
+            return step
+        text = f"set local filestore.shard_by = 'partition'; {match[1]} partition by hash (id){match[3] or ''}; {hash_partitions(match[2])}"
+        return dataclasses.replace(step, text=text)
+
+    def before_set_up(self):
+        for feature in self.trial.features:
+            phases = {phase: [self.partitioned(step) for step in steps] for phase, steps in feature.script.phases.items()}
+            feature.script = dataclasses.replace(feature.script, phases=phases)
+
+    def after_set_up(self):
+        def require_partitions(feature):
+            if not catalog.relations(feature, "p"):
+                raise Failure(DIFFERENCE, "The feature's tables are partitioned")
+
+        self.trial.each(require_partitions)
+
+
+class Attach(Event, name="attach"):
+    """The scripts continue to name the table that has become a partition."""
+
+    def attach(self, feature):
+        table = feature.main_table
+        feature.session().rows(f"""
+            create table {table}_parent (like {table} including generated) partition by hash (id);
+            alter table {table}_parent attach partition {table} for values with (modulus 1, remainder 0)""")
+
+    def detach(self, feature):
+        feature.session().rows(f"alter table {feature.main_table}_parent detach partition {feature.main_table}; drop table {feature.main_table}_parent")
+
+    def occur(self):
+        with self.trial.preserving(catalog.rows):
+            self.trial.each(self.attach)
+
+    def occur_again(self):
+        with self.trial.preserving(catalog.rows):
+            self.trial.each(self.detach)
+
+
+class Conversion(Event, name="conversion"):
+    """Replaces the main table by a partitioned one, as step 3 of Docs/Operating/Scale-out.md does."""
+
+    applies_to_typed = False
+    # The guide says to create these again. They are taken from a dump.
+    CREATED_AGAIN = " (ACL|FK CONSTRAINT|MATERIALIZED VIEW|POLICY|ROW SECURITY|TRIGGER|VIEW) "
+
+    def convert(self, feature):
+        session, table = feature.session(), feature.main_table
+        self.site.shell(f'pg_dump --schema-only --format custom --file {feature.database}.dump "$SOURCE"', SOURCE=self.site.connection_string(feature.database))
+        columns = session.rows(f"""
+            select attname, attidentity, pg_get_serial_sequence('{table}', attname) from pg_attribute
+            where attrelid = '{table}'::regclass and attnum > 0 and not attisdropped and attgenerated = ''""")
+        names = ", ".join(name for name, _, _ in columns)
+        serials = [(name, sequence) for name, identity, sequence in columns if sequence and not identity]
+        session.rows(f"""
+            set local filestore.shard_by = 'partition'; create schema parts;
+            create table parts.{table} (like {table} including all) partition by hash (id); {hash_partitions(table, "parts")}""")
+        session.rows("; ".join([
+            f"lock table {table} in exclusive mode",
+            f"insert into parts.{table} ({names}) overriding system value select {names} from {table}",
+            *(f"select setval(pg_get_serial_sequence('parts.{table}', '{name}'), nextval('{sequence}'), false)" for name, identity, sequence in columns if identity),
+            *(f"alter sequence {sequence} owned by none" for _, sequence in serials),
+            f"drop table {table} cascade", f"alter table parts.{table} set schema public",
+            *(f"alter sequence {sequence} owned by {table}.{name}" for name, sequence in serials)]))
+        dump = self.site.shell(f"""
+            pg_restore --list {feature.database}.dump | {{ grep -E '{self.CREATED_AGAIN}' || true; }} > {feature.database}.list
+            pg_restore --use-list {feature.database}.list --file - {feature.database}.dump""")
+        for statement in re.findall(r"^(?:CREATE|ALTER|GRANT|REVOKE) .*?;$", dump, re.M | re.S):
+            try:
+                session.rows(statement.replace("ALTER TABLE ONLY", "ALTER TABLE").replace("WITH NO DATA", ""))
+            except Failure as failure:
+                if "already exists" not in failure.outcome.text:
+                    raise
+
+    def occur(self):
+        self.trial.each(self.convert)
+
+    def occur_again(self):
+        pass
+
+
+# -- Copies
+
+def dump_and_load(source, target, database, options=""):
+    create = "" if database == "filestore" else "--create"
+    source.shell(
+        f'pg_dump {create} {options} "$SOURCE" | psql --no-psqlrc --quiet --set ON_ERROR_STOP=1 --set VERBOSITY=verbose "$TARGET" > /dev/null',
+        SOURCE=source.connection_string(database), TARGET=target.connection_string("filestore"))
+
+
+class Dump(Event, name="dump"):
+    def occur(self):
+        with self.trial.preserving_all():
+            target = self.trial.new_site()
+            target.create_roles()
+            self.trial.each_database(lambda database, _: dump_and_load(self.site, target, database))
+            self.trial.switch_to(target)
+
+
+class Template(Event, name="template"):
+    """The scripts continue in a copy of their database, and the original is dropped."""
+
+    applies_to_typed = False
+
+    def copy(self, feature):
+        feature.close()
+        self.site.execute(f"create database {feature.database}_copy template {feature.database}")
+        original, feature.database = feature.database, f"{feature.database}_copy"
+        self.site.execute(f"drop database {original}")
+
+    def occur(self):
+        with self.trial.preserving_all():
+            self.trial.each(self.copy)
+
+
+class Restoring(Event):
+    """The first restore needs a full backup and an incremental one."""
+
+    def back_up(self):
+        """Returns the destination."""
+        self.site.shell("fscluster backup create backups --incremental")
+        return f"{self.site.cluster.directory}/backups"
+
+    def after_set_up(self):
+        self.back_up()
+
+
+class RestoreCluster(Restoring, name="restore-cluster"):
+    def occur(self):
+        with self.trial.preserving_all():
+            backups = self.back_up()
+            target = self.trial.new_site()
+            target.shell(f"fscluster restore {backups}")
+            self.trial.switch_to(target)
+
+
+class RestoreDatabase(Restoring, name="restore-database"):
+    def occur(self):
+        def restore(database, features):
+            # Every cluster has the database `filestore` already.
+            name = "restored" if database == "filestore" else database
+            target.shell(f"fscluster restore {backups} --database {database}" + (f" --as {name}" if name != database else ""))
+            for feature in features:
+                feature.database = name
+
+        with self.trial.preserving_all():
+            backups = self.back_up()
+            target = self.trial.new_site()
+            target.create_roles()
+            self.trial.each_database(restore)
+            self.trial.switch_to(target)
+
+
+class RestoreTable(Restoring, name="restore-table"):
+    def occur(self):
+        def restore(feature):
+            feature.session().rows(f"drop table {feature.main_table} cascade")
+            self.site.shell(f"fscluster restore {backups} --database {feature.database} --table {feature.main_table}")
+
+        with self.trial.preserving(catalog.rows, lambda feature: catalog.definitions(feature, feature.main_table)):
+            backups = self.back_up()
+            self.trial.each(restore)
+
+
+class Standby(Event):
+    """The standby copies what the scripts have set up, and receives the first change as changes."""
+
+    def after_set_up(self):
+        self.standby = self.trial.new_site()
+        token = self.site.shell("fscluster dc token").strip()
+        self.standby.shell(f"fscluster dc link --yes --primary 127.0.0.1:{self.site.cluster.ports[0]} --token {token}")
+        # The guide says to copy the key for the passwords of subscriptions.
+        self.standby.shell(f"for keys in cluster/ca cluster/n?/ca; do if [ -d $keys ]; then cp {self.site.cluster.path}/ca/secret-keys $keys; fi; done")
+
+
+class Promotion(Standby, name="promotion"):
+    def occur(self):
+        def has_caught_up():
+            with contextlib.suppress(Failure):
+                return self.standby.execute("select from pg_roles where rolname = 'latest'")
+
+        with self.trial.preserving_all():
+            self.site.execute("create role latest")
+            self.site.cluster.wait(has_caught_up, "the standby has all changes", SECONDS_MAX)
+            self.site.cluster.kill_all()
+            self.trial.switch_to(self.standby)
+            self.site.shell("fscluster dc promote --yes")
+
+    def occur_again(self):
+        pass
+
+
+class Switchover(Standby, name="switchover"):
+    def occur(self):
+        with self.trial.preserving_all():
+            self.trial.disconnect()
+            self.site.shell("fscluster dc switchover --yes")
+            self.trial.site, self.standby = self.standby, self.site
+
+    def finish(self):
+        self.standby.shell("fscluster dc verify")
+        problems = self.standby.check()
+        assert not problems, json.dumps(problems)
+
+
+class Subscriber(Event, name="subscriber"):
+    """Another cluster copies the tables, and receives the first change through a subscription. The scripts then continue there."""
+
+    def subscribe(self, database, features):
+        for feature in features:
+            for table in catalog.relations(feature, "r", "not exists (select from pg_index where indrelid = c.oid and indisprimary and indimmediate)"):
+                feature.session().rows(f"alter table {table} replica identity full")
+        dump_and_load(self.site, self.target, database, "--schema-only")
+        self.site.execute("create publication follow for all tables", database)
+        source = self.site.connection_string(database).replace("verify-full", "require").split(" sslrootcert=")[0]
+        self.target.execute(f"create subscription follow_{database} connection '{source}' publication follow", database)
+        self.wait(database, lambda session: session.column("select count(*) from pg_subscription_rel r join pg_subscription s on s.oid = srsubid "
+                                                           f"where subname = 'follow_{database}' and srsubstate <> 'r'") == ["0"])
+
+    def wait(self, database, condition):
+        """Waits for a condition on a session of the subscriber. Raises `Failure` if the subscription stops."""
+        def has_ended():
+            if stopped := session.column(f"select error from fs_subscription_status where name = 'follow_{database}' and state = 'stopped'"):
+                raise Failure("error", stopped[0], "the subscription has stopped")
+            return condition(session)
+
+        with contextlib.closing(self.target.connect(database)) as session:
+            self.target.cluster.wait(has_ended, f"the subscriber of {database} has caught up", SECONDS_MAX, pause=0.25)
+
+    def cut_over(self, database, features):
+        lsn, = features[0].session().column("select pg_current_wal_lsn()")
+        self.wait(database, lambda session: session.column(f"select latest_end_lsn >= '{lsn}' from pg_stat_subscription where subname = 'follow_{database}'") == ["t"])
+        self.target.execute(f"drop subscription follow_{database}", database)
+        # Sequences are not replicated.
+        for sequence, value in features[0].session().rows("select sequencename, last_value from pg_sequences where last_value is not null"):
+            self.target.execute(f"select setval('{sequence}', {value})", database)
+
+    def after_set_up(self):
+        self.target = self.trial.new_site()
+        self.target.create_roles()
+        self.trial.each_database(self.subscribe)
+
+    def occur(self):
+        with self.trial.preserving_all():
+            self.trial.each_database(self.cut_over)
+            self.trial.switch_to(self.target)
+
+    def occur_again(self):
+        pass
