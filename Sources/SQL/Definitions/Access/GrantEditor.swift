@@ -126,7 +126,9 @@ struct GrantEditor {
       let parts = try parts(of: grant, on: object, oid: oid)
       for (column, _) in parts {
         try session.access.require("permission denied for \(object.description)") { role in
-          let held: Privileges = column.map { role.privileges(on: object, column: $0) } ?? role.privileges(on: object)
+          let held: Privileges =
+            column.map { role.privileges(on: object, column: $0).intersection(.ofColumns) }
+            ?? role.privileges(on: object)
           return role.owns(object) || !held.isEmpty
         }
       }

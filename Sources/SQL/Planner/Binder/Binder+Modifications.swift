@@ -143,6 +143,7 @@ extension Binder {
     into name: Syntax.Name, columns named: [Syntax.Name], where condition: Syntax.Expression? = nil,
     marksDefaults: Bool = false
   ) throws -> (plan: StatementPlan, table: TableDescriptor, positions: [Int]) {
+    if let error = names.missingSchema(of: name) { throw error }
     let relation = try names.relation(name)
     if case .view(let view) = relation, !view.hasInsteadOfTrigger(for: .insert) {
       throw SQLError(

@@ -42,3 +42,22 @@ create sequence further owned by numbered.id
 select objid::regclass::text, deptype from pg_depend where refobjid = 'numbered'::regclass and classid = 'pg_class'::regclass order by 1
 > further|a
 > numbered_id_seq|i
+-- A privilege that columns do not have is no reason to accept a grant on a column.
+create role owners_deleter
+> CREATE ROLE
+grant usage on schema script to owners_deleter
+> GRANT
+grant delete on numbered to owners_deleter
+> GRANT
+set role owners_deleter
+> SET
+grant select (id) on numbered to public
+> ERROR 42501
+reset role
+> RESET
+drop owned by owners_deleter
+> DROP OWNED
+drop role owners_deleter
+> DROP ROLE
+copy no_such_schema.numbered from stdin
+> ERROR 3F000
