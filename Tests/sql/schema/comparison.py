@@ -7,8 +7,6 @@ from . import integrity, state, steps
 from .differences import Difference, Found, Remedy
 
 FIRST_USER_OID = 16384
-# The trace of a handler of exceptions.
-HANDLED = "handled"
 
 
 class _Explained(Exception):
@@ -96,7 +94,7 @@ class _Run:
     def _compare_statement(self, step):
         ours = self._ours.run_step(step)
         theirs = self._theirs.run_step(step)
-        has_handled_error = HANDLED in self._ours.traces and HANDLED in self._theirs.traces
+        has_handled_error = all(any(trace.startswith("handled") for trace in session.traces) for session in (self._ours, self._theirs))
         self._has_failed_since_alignment |= has_handled_error or may_have_computed_rows(theirs)
         if ours.state != theirs.state:
             self._explain("outcome", ours, theirs)

@@ -55,7 +55,7 @@ def order_of_errors_in_a_definition(difference):
 @rule(Remedy.NONE)
 def order_of_errors_in_the_targets_of_a_write(difference):
     """PostgreSQL finds an assignment to a generated column only after it has analyzed the whole statement."""
-    return difference.states[:1] == ("428C9",) and (difference.theirs.state or "").startswith("42")
+    return difference.states[:1] == ("428C9",) and (difference.theirs.state or "").startswith(("22", "42"))
 
 
 @rule(Remedy.NONE)
@@ -73,6 +73,8 @@ def calls_before_a_handled_error(difference):
 @rule(Remedy.OMIT_STEP)
 def order_of_rows_under_a_unique_key(difference):
     """Uniqueness is checked after each row, so the outcome of an update of several rows depends on their order."""
+    if difference.aspect == "traces" and "handled 23505" in difference.ours + difference.theirs:
+        return difference.step_has(r"\bupdate\b")
     if set(difference.states) != {None, "23505"} or not difference.step_has(r"\bupdate\b|^execute|fn\d"):
         return False
     tag = difference.ours.tag or difference.theirs.tag
@@ -159,9 +161,9 @@ def outdated_bound_below_a_default_partition(difference):
 
 
 @rule(Remedy.END)
-def generated_value_in_a_before_trigger(difference):
-    """A BEFORE trigger must not read a generated column of NEW. It is null or the old value, depending on the plan."""
-    if difference.aspect != "traces" or not all(" BEFORE ROW UPDATE " in trace for trace in difference.ours + difference.theirs):
+def generated_value_in_a_trigger(difference):
+    """A BEFORE trigger must not read a generated column of NEW. PostgreSQL also omits it from a transition table if it has converted the row."""
+    if difference.aspect != "traces" or not all(re.search(" BEFORE ROW UPDATE |STATEMENT INSERT .* new rows .*null", trace) for trace in difference.theirs):
         return False
     names = "|".join(re.findall(r"(\w+) \w+ generated always as \(", " ".join(difference.history)))
     ours, theirs = (sorted(re.sub(rf'"({names})": [^,}}]+', "", trace) for trace in traces) for traces in (difference.ours, difference.theirs))
@@ -241,7 +243,7 @@ def cursor_across_a_change_of_a_type(difference):
 @rule(Remedy.OMIT_STEP)
 def lock_in_a_read_only_transaction(difference):
     """Such a transaction takes no locks (Docs/SQL.md)."""
-    return difference.states[:1] == ("25006",) and difference.step_has("^lock table")
+    return difference.states[:1] == ("25006",) and difference.step_has("^(lock table|analyze|reindex)")
 
 
 @rule(Remedy.OMIT_STEP)
@@ -250,6 +252,18 @@ def deferrable_key_without_triggers(difference):
     if difference.states[:1] not in (("23505",), ("23P01",)) or not difference.history_has("(unique|primary key|exclude) .*deferrable"):
         return False
     return difference.history_has("session_replication_role = replica|disable trigger all")
+
+
+@rule(Remedy.OMIT_STEP)
+def domain_in_a_literal(difference):
+    """PostgreSQL checks the elements and fields of a literal when it parses them, and FileStore when it uses the value (Docs/SQL.md)."""
+    return difference.states[1:] == ("23514",) and "value for domain" in difference.theirs.message and difference.step_has(r"'[{(].*[)}]'")
+
+
+@rule(Remedy.OMIT_STEP)
+def move_of_the_partitions_of_another_owner(difference):
+    """A move to another colocation group, which PostgreSQL lacks, also changes the partitions."""
+    return difference.states == ("42501", None) and difference.step_has(r"^alter table .*filestore (re)?set \(colocation") and difference.history_has("partition by")
 
 
 @rule(Remedy.OMIT_STEP)
@@ -289,6 +303,12 @@ def foreign_key_between_representations(difference):
 def transition_tables_with_inheritance(difference):
     """A table with a parent or a child cannot have a row trigger with transition tables (Docs/SQL/Inheritance.md)."""
     return refuses(difference, "transition tables")
+
+
+@rule(Remedy.OMIT_STEP)
+def upsert_of_a_row_outside_the_view(difference):
+    """ON CONFLICT DO UPDATE does not reach a row that the view hides (Docs/SQL.md)."""
+    return refuses(difference, "cannot update a row that view")
 
 
 @rule(Remedy.OMIT_STEP)

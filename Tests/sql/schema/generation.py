@@ -125,7 +125,8 @@ class Generator:
     def _transaction(self, mix, length, first=None):
         choose = self._choose
         level = choose.maybe(f" isolation level {choose.one('repeatable read', 'serializable')}", 0.6, "isolation")
-        self._keep(f"begin{level}")
+        is_read_only = choose.chance(0.02, "one session")
+        self._keep(f"begin{level}{' read only' * is_read_only}")
         if first:
             self._add(first)
             choose.contested = choose.contested or choose.focus
@@ -140,7 +141,8 @@ class Generator:
                 self._add_undone(mix)
             else:
                 self._add(lambda: self._draw(mix))
-        if choose.chance(0.05, "one session"):
+        # After an error, PostgreSQL forgets the characteristics of the transaction.
+        if choose.chance(0.05, "one session") and not self._connection.has_failed:
             self._keep(f"{choose.one('commit', 'rollback')} and chain")
             self._add(lambda: self._draw(mix))
         self._keep("rollback" if choose.chance(0.12) else "commit")

@@ -69,14 +69,6 @@ def set_replication_role(choose):
     return f"set session_replication_role = {choose.one('replica', 'origin')}"
 
 
-@operation(Purpose.SESSION, 0.2, "one session")
-def set_read_only(choose):
-    """Within a savepoint, ROLLBACK AND CHAIN would not keep the mode in PostgreSQL."""
-    if not choose.in_transaction or choose.savepoints:
-        raise Inapplicable
-    return "set transaction read only"
-
-
 @operation(Purpose.SESSION, 0.2, "temporary")
 def discard(choose):
     return f"discard {choose.one('temp', 'plans')}"

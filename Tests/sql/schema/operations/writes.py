@@ -228,7 +228,7 @@ def plain_write(choose):
 
 @operation(Purpose.ROWS, 1.5, "routines")
 def write_in_block(choose):
-    handler = choose.maybe(" exception when integrity_constraint_violation then raise notice 'trace: handled';", 0.4, "one session")
+    handler = choose.maybe(" exception when integrity_constraint_violation then raise notice 'trace: handled %', sqlstate;", 0.4, "one session")
     body = "; ".join(plain_write(choose) for _ in range(choose.one(1, 2) if choose.has("one session") else 1))
     return f"do $$ begin {body};{handler} end $$"
 
