@@ -171,6 +171,20 @@ def generated_value_in_a_trigger(difference):
 
 
 @rule(Remedy.END)
+def copy_of_a_renamed_constraint_trigger(difference):
+    """PostgreSQL names the constraint of a new partition's copy after the trigger, so SET CONSTRAINTS with the constraint's name misses it."""
+    names = re.findall(r"set constraints (g\d+)", " ".join(difference.transaction))
+    is_renamed = any(difference.history_has(rf"(alter trigger {name} on .* rename to|rename constraint \w+ to {name})") for name in names)
+    return difference.aspect == "traces" and is_renamed and difference.history_has("partition by")
+
+
+@rule(Remedy.OMIT_STEP)
+def domain_of_a_column_that_copy_omits(difference):
+    """COPY in PostgreSQL 15 stores a null there without checking the domain."""
+    return difference.states[:1] in (("23514",), ("23502",)) and "domain" in difference.ours.message and difference.step_has("^copy")
+
+
+@rule(Remedy.END)
 def internal_error_in_postgresql(difference):
     """There is nothing to compare with."""
     return difference.states[1:] == ("XX000",) and difference.ours.state != "XX000"
@@ -312,6 +326,12 @@ def upsert_of_a_row_outside_the_view(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def row_api_call_that_a_trigger_cancels(difference):
+    """Such a call fails, because it could not report what has happened (Docs/SQL/Triggers.md)."""
+    return difference.states == ("invalid-argument", None) and "has cancelled the change" in difference.ours.message
+
+
+@rule(Remedy.OMIT_STEP)
 def view_of_itself(difference):
     """A view cannot refer to itself (Docs/SQL/Views.md)."""
     return refuses(difference, "refers to itself")
@@ -343,7 +363,7 @@ def printed_form_of_an_expression(difference):
     """FileStore omits the cast from a domain to its base type, and qualifies the columns of a policy that has a subquery."""
     if not difference.aspect.startswith("catalog") or not difference.ours or not difference.theirs:
         return False
-    ours, theirs = (re.sub(r"\b[tv]\d+\.|[()]", "", str(rows)) for rows in (difference.ours, difference.theirs))
+    ours, theirs = (re.sub(r"\b[tv]\d+\.|(?<=\.\*\))::[\w.]+|[()]", "", str(rows)) for rows in (difference.ours, difference.theirs))
     if difference.history_has("create domain"):
         ours, theirs = (re.sub(r"::(character varying|[\w.]+)(\[])?", "", text.replace('"', "").replace("'", "")) for text in (ours, theirs))
     return ours == theirs
@@ -376,18 +396,18 @@ def rewrite_and_write_in_one_transaction(difference):
 @rule(Remedy.NONE)
 def writes_before_a_table_is_published(difference):
     """The earlier writes of a transaction that publishes a table, or attaches it to a published one, can be sent too (Docs/SQL/Publications.md)."""
-    if difference.aspect != "slot" or difference.theirs or len(difference.transaction) == 1:
-        return False
-    return difference.transaction_has("^alter publication|attach partition|set schema")
+    write_then_publication = r"\b(insert|update|delete|merge|copy|execute|call|truncate|fn\d)\b.*(alter publication|attach partition|set schema)"
+    return difference.aspect == "slot" and re.search(write_then_publication, " ".join(difference.transaction))
 
 
 @rule(Remedy.NONE)
-def writes_before_a_typed_table_is_truncated(difference):
-    """TRUNCATE gives a published table in the typed format new storage, which counts as a rewrite (Docs/SQL/Replication-slots.md)."""
+def writes_before_a_rewritten_table_is_truncated(difference):
+    """Such a table has net effects. The truncation of a published table in the typed format is a rewrite too (Docs/SQL/Replication-slots.md)."""
     if difference.aspect != "slot" or difference.ours or not difference.transaction_has("^truncate"):
         return False
-    names = {table_of(change).split(".")[-1] for change in difference.theirs if "TRUNCATE" not in change}
-    return bool(names) and all(difference.history_has(rf'api POST /v1/tables {{"name": "{name}"') for name in names)
+    names = {table_of(change).split(".")[-1] for change in difference.theirs}
+    is_typed = all(difference.history_has(rf'api POST /v1/tables {{"name": "{name}"') for name in names)
+    return is_typed or difference.transaction_has(r"^alter table .*(colocation| type |primary key|add column)")
 
 
 @rule(Remedy.NONE)

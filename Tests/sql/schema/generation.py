@@ -231,7 +231,7 @@ class Generator:
                 continue
             start = len(self._program)
             for step in [made] if isinstance(made, str) else made:
-                if step.startswith(PLANNED) and self._choose.chance(0.5, "extended protocol"):
+                if step.startswith(PLANNED) and "/*extended" not in step and self._choose.chance(0.5, "extended protocol"):
                     step += " /*extended*/"
                 if not self._try(step, self._tolerance if tolerance is None else tolerance, keeps_denials):
                     break

@@ -111,7 +111,13 @@ def _index_against_table(session, index, method, key, source):
         operator = "@>" if method == "gin" else "="
         condition = "(" + " or ".join(f"{key} {operator} {value}::{type_name}" for value in values) + ")"
     session.require("set enable_indexscan = on; set enable_seqscan = off")
-    indexed = session.rows(f"select (t.*)::text {source} and {condition}")
+    result = session.run(f"select (t.*)::text {source} and {condition}")
     session.require("set enable_indexscan = off; set enable_seqscan = on")
+    # A stored value can violate a check of its domain that is NOT VALID, and then cannot be written as a constant.
+    if result.state == "23514":
+        return
+    if result.state:
+        raise RuntimeError(f"{result.state} {result.message}, in a scan of {index}")
+    indexed = result.rows
     if sorted(row for (row,) in indexed) != sorted(row for _, _, row in stored):
         yield "index differs from its table", f"{index} gives {indexed}, but the table has {[row for _, _, row in stored]}"

@@ -34,3 +34,9 @@ def printed_array_of_a_domain_with_a_modifier(difference):
     if not difference.aspect.startswith("catalog") or not re.search(r"::(\w+\.)?y\d+\[]", str(difference.ours)):
         return False
     return re.sub(r'\.?0\b|[ "()]', "", str(difference.ours)) == re.sub(r'\.?0\b|[ "()]', "", str(difference.theirs))
+
+
+@rule(Remedy.NONE)
+def stored_null_default(difference):
+    """DEFAULT NULL is stored for a type that contains a domain."""
+    return difference.symptom() == "catalog of columns, property 8" and (difference.ours[0][8] or "").startswith("NULL::")
