@@ -172,6 +172,7 @@ extension Binder {
       change.partitions = try PartitionTree(table, columns: change.columns, alias: table.name, depth: 0, self)
     }
     var input = Plan(.values(ids + marks, rows: []))
+    let used = UsedColumns()
     if let condition {
       // The condition sees the whole row, with its defaults.
       let row = scope(for: table)
@@ -179,6 +180,8 @@ extension Binder {
       guard filter.freeColumns.isDisjoint(with: table.generatedPositions.map { row.columns[$0] }) else {
         throw SQLError(.invalidColumnReference, "the condition of COPY FROM cannot use a generated column")
       }
+      let read = filter.freeColumns
+      for (column, id) in zip(table.columns, row.columns) where read.contains(id) { used.selected.insert(column.id) }
       let projections = zip(row.columns, values).map { Projection(column: $0, value: $1) }
       input = Plan(.filter([filter]), Plan(.project(projections), input))
       change.values = row.columns.map { reference($0) }
@@ -186,9 +189,8 @@ extension Binder {
     guard try !table.rowSecurity.isEnabled || context.policies(of: table, for: nil) == nil else {
       throw SQLError.unsupported("COPY FROM under row-level security", hint: "Use INSERT.")
     }
-    let used = UsedColumns()
     used.inserted = Set(positions.map { table.columns[$0].id })
-    need(.insert, on: relation, columns: used)
+    need(used.selected.isEmpty ? .insert : [.insert, .select], on: relation, columns: used)
     let query = BoundQuery(plan: try plan(change, input), outputs: [])
     return (try finish(query, verb: "COPY"), table, positions)
   }

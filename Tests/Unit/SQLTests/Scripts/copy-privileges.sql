@@ -47,6 +47,19 @@ rollback
 > ROLLBACK
 drop table scratch
 > DROP TABLE
+-- Its condition needs SELECT on the columns that it uses.
+create table filtered (a int, b int)
+> CREATE TABLE
+grant insert, select (a) on filtered to copier
+> GRANT
+set role copier
+> SET
+copy filtered from stdin where b > 0
+> ERROR 42501
+reset role
+> RESET
+drop table filtered
+> DROP TABLE
 revoke usage on schema script from copier
 > REVOKE
 drop role copier
