@@ -1,6 +1,7 @@
 """The random choices from which operations build their statements."""
 
 import itertools
+import re
 
 from .catalog import Column, unqualified
 
@@ -9,14 +10,15 @@ FEATURES = (
     "indexes", "generated", "sequences", "domains", "enums", "composites", "views", "materialized views", "triggers", "routines",
     "policies", "roles", "schemas", "renames", "drops", "temporary", "truncate", "copy", "merge", "upserts", "prepared", "cursors",
     "transactions", "savepoints", "isolation", "volatile", "publications", "slots", "maintenance", "colocation", "row API",
-    "extended protocol", "sharding", "many rows", "large values", "nested types", "stored code", "alternating sessions")
+    "extended protocol", "sharding", "many rows", "large values", "nested types", "stored code", "alternating sessions",
+    "namesakes", "collations")
 ROLES = ("u1", "u2")
 
 # The values of each family of types, in ascending order. They are few, so that keys collide and conditions match.
 VALUES = {
     "integer": ("0", "1", "2", "3", "4", "5"),
     "numeric": ("0", "1", "2", "2.50", "3", "4"),
-    "text": ("'1'", "'2'", "'3'", "'a'", "'b'", "'longer'"),
+    "text": ("'1'", "'2'", "'3'", "'B'", "'a'", "'longer'"),
     "boolean": ("false", "true"),
     "date": ("'2020-01-01'", "'2020-01-02'", "'2021-06-01'"),
     "integer[]": ("'{}'", "'{1}'", "'{1,2}'", "'{2,3}'"),
@@ -29,6 +31,8 @@ VALUES = {
 FAMILIES = {"smallint": "integer", "bigint": "integer", "int": "integer", "character varying": "text", "varchar": "text", "character": "text"}
 PLAIN_TYPES = ("int", "int", "bigint", "smallint", "text", "varchar(3)", "varchar(10)", "numeric", "numeric(4,1)")
 RICH_TYPES = ("boolean", "date", "integer[]", "int4range", "jsonb", "double precision", "timestamp with time zone", "bytea", "char(3)")
+
+COLLATIONS = ('"C"', '"POSIX"', '"und-x-icu"')
 
 
 class Inapplicable(Exception):
@@ -94,7 +98,12 @@ class Choices:
 
     def qualified_name(self, prefix):
         schema = f"{self.pick(self.catalog.schemas)}." if self.catalog.schemas and self.chance(0.4) else ""
-        return schema + self.name(prefix)
+        return schema + self.name_or_namesake(prefix)
+
+    def name_or_namesake(self, prefix):
+        """Sometimes returns the name of an existing object. In another schema, the new one can then hide it from cached plans."""
+        taken = sorted(name for name in self.catalog.names() if re.fullmatch(rf"{prefix}\d+", name))
+        return self.pick(taken) if taken and self.chance(0.25, "namesakes") else self.name(prefix)
 
     def role(self):
         return self.pick(ROLES)
@@ -121,12 +130,17 @@ class Choices:
     def routines(self, prefix):
         return [name for name in self.catalog.routines if unqualified(name).startswith(prefix)]
 
+    def collation(self, type_name):
+        return self.maybe(f" collate {self.pick(COLLATIONS)}", 0.4, "collations") if self.family(type_name) == "text" else ""
+
     def user_type(self, kind):
         return self.pick(one for one in self.catalog.types.values() if one.kind == kind)
 
     def type(self):
         if self.catalog.types and self.chance(0.4):
             return self.pick(self.catalog.types) + self.maybe("[]", 0.25, "nested types")
+        if (tables := self.catalog.of_kind("rv")) and self.chance(0.08, "nested types"):
+            return self.pick(tables).name
         return self.pick(RICH_TYPES if self.chance(0.4, "rich types") else PLAIN_TYPES)
 
     # -- values and expressions
@@ -144,6 +158,8 @@ class Choices:
     def values(self, type_name):
         family = self.family(type_name)
         user_type = self.catalog.types.get(family)
+        if relation := next((one for one in self.catalog.relations if one.name == family), None):
+            return [f"'({first}{',' * (len(relation.columns) + relation.has_trail - 1)})'" for first in "123"]
         if family not in VALUES and family.endswith("[]"):
             elements = [value.strip("'") for value in self.values(family.removesuffix("[]")) if '"' not in value][:2]
             return ["'{}'", *(f"'{{\"{element}\"}}'" for element in elements)]

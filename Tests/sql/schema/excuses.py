@@ -75,10 +75,12 @@ def order_of_rows_under_a_unique_key(difference):
     """Uniqueness is checked after each row, so the outcome of an update of several rows depends on their order."""
     if difference.aspect == "traces" and "handled 23505" in difference.ours + difference.theirs:
         return difference.step_has(r"\bupdate\b")
-    if set(difference.states) != {None, "23505"} or not difference.step_has(r"\bupdate\b|^execute|fn\d"):
+    if set(difference.states) != {None, "23505"}:
         return False
+    if re.search(r"\bupdate\b|SQL function", difference.ours.context + difference.theirs.context, re.IGNORECASE):
+        return True
     tag = difference.ours.tag or difference.theirs.tag
-    return tag not in ("UPDATE 0", "UPDATE 1", "MERGE 1", "INSERT 0 1")
+    return difference.step_has(r"\bupdate\b|^execute") and tag not in ("UPDATE 0", "UPDATE 1", "MERGE 1", "INSERT 0 1")
 
 
 @rule(Remedy.NONE)
@@ -275,9 +277,10 @@ def domain_in_a_literal(difference):
 
 
 @rule(Remedy.OMIT_STEP)
-def move_of_the_partitions_of_another_owner(difference):
-    """A move to another colocation group, which PostgreSQL lacks, also changes the partitions."""
-    return difference.states == ("42501", None) and difference.step_has(r"^alter table .*filestore (re)?set \(colocation") and difference.history_has("partition by")
+def move_of_a_partitioned_table(difference):
+    """A move to another colocation group, which PostgreSQL lacks, also changes the partitions, which have their own owners and pending events."""
+    is_move = difference.step_has(r"^alter table .*filestore (re)?set \(colocation")
+    return difference.states in (("42501", None), ("55006", None)) and is_move and difference.history_has("partition by")
 
 
 @rule(Remedy.OMIT_STEP)

@@ -18,9 +18,9 @@ WORKING = {Purpose.BUILD: 1.2, Purpose.CHANGE: 3.5, Purpose.ROWS: 5, Purpose.SES
 CONTENDING = {Purpose.BUILD: 0.5, Purpose.CHANGE: 1, Purpose.ROWS: 8, Purpose.SESSION: 0.5}
 # A program has each feature with the probability 0.5, except for those that many others need, and those that exclude others.
 ODDS = {"transactions": 0.85, "foreign keys": 0.7, "partitions": 0.65, "deferral": 0.6, "policies": 0.3, "temporary": 0.25, "row API": 0.35,
-        "many rows": 0.04, "large values": 0.06, "sharding": 0.15, "extended protocol": 0.3}
+        "many rows": 0.04, "large values": 0.06, "sharding": 0.15, "extended protocol": 0.3, "namesakes": 0.3, "collations": 0.3}
 # The ledger cannot account for rows that an observer does not see. Rights belong to the comparison with PostgreSQL.
-FEATURES_OF_ONE_SESSION = {"temporary", "slots", "roles", "policies", "cursors", "prepared", "extended protocol", "many rows"}
+FEATURES_OF_ONE_SESSION = {"temporary", "slots", "roles", "policies", "cursors", "prepared", "extended protocol", "many rows", "namesakes"}
 # The SQLSTATEs, or their classes, that depend on the rows, the rights or the session. Other errors are mostly trivial.
 NOTABLE_ERRORS = ("23", "44", "2B", "55", "42501", "P0")
 PLANNED = ("select", "insert", "update", "delete", "merge", "with")

@@ -40,3 +40,17 @@ def printed_array_of_a_domain_with_a_modifier(difference):
 def stored_null_default(difference):
     """DEFAULT NULL is stored for a type that contains a domain."""
     return difference.symptom() == "catalog of columns, property 8" and (difference.ours[0][8] or "").startswith("NULL::")
+
+
+@rule(Remedy.OMIT_STEP)
+def removal_needs_execute_on_an_index_function(difference):
+    """FileStore computes the index entries of a removed row, and checks the privilege as for any call (Docs/Operating/Access-control.md)."""
+    if difference.states != ("42501", None) or "permission denied for function im" not in difference.ours.message:
+        return False
+    return difference.history_has(r"^create (unique )?index .*im\d") and difference.step_has(r"delete|update|^call|^execute|fn\d")
+
+
+@rule(Remedy.OMIT_STEP)
+def condition_of_copy_needs_no_privilege(difference):
+    """PostgreSQL requires SELECT on its columns."""
+    return difference.states[1:] == ("42501",) and difference.step_has("^copy .* from stdin .* where ")

@@ -10,7 +10,7 @@ SLOT = "tester"
 CATALOG_QUERIES = {
     "relations": """
         select oid::regclass, relkind, relowner::regrole, relispartition, pg_get_expr(relpartbound, oid), pg_get_partkeydef(oid), relrowsecurity,
-          relforcerowsecurity, relreplident, relispopulated, reloptions, relchecks, reloftype::regtype, obj_description(oid, 'pg_class')
+          relforcerowsecurity, relreplident::text || relpersistence::text, relispopulated, reloptions, relchecks, reloftype::regtype, obj_description(oid, 'pg_class')
         from pg_class where relnamespace in ({spaces})""",
     "privileges": """
         select oid::regclass,
@@ -19,7 +19,7 @@ CATALOG_QUERIES = {
     "columns": """
         select attrelid::regclass || ' ' || attname, attnum, format_type(atttypid, atttypmod), attnotnull, attidentity, attgenerated, attislocal,
           attinhcount, pg_get_expr(adbin, adrelid), array(select item::text from unnest(attacl) item order by 1), attstattarget, attoptions,
-          col_description(attrelid, attnum)
+          col_description(attrelid, attnum), (select collname from pg_collation where oid = attcollation)
         from pg_attribute left join pg_attrdef on adrelid = attrelid and adnum = attnum
         where attrelid in ({relations}) and attnum > 0 and not attisdropped""",
     "constraints": """

@@ -116,6 +116,8 @@ def set_row_security(choose):
 def set_role(choose):
     if choose.catalog.user != "admin" and choose.chance(0.8):
         return "reset role"
+    if choose.in_transaction and choose.chance(0.15):
+        return f"set local session authorization {choose.role()}"
     return f"set {choose.maybe('local ', 0.4) * choose.in_transaction}role {choose.role()}"
 
 

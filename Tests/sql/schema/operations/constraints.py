@@ -44,6 +44,15 @@ def add_foreign_key(choose):
     return f"alter table {choose.only(table)} add {foreign_key(choose, table.columns)}{choose.maybe(' not valid', 0.3)}"
 
 
+@operation(Purpose.BUILD, 0.7, "foreign keys", "indexes")
+def add_foreign_key_to_an_index(choose):
+    target = choose.relation()
+    table = choose.relation()
+    referenced, own = (choose.pick(choose.of_family(one.columns, "integer")).name for one in (target, table))
+    key = f"constraint {choose.constraint_name()} foreign key ({own}) references {target.name} ({referenced}){actions(choose)}{deferral(choose)}"
+    return [f"create unique index on {target.name} ({referenced})", f"alter table {table.name} add {key}"]
+
+
 @operation(Purpose.BUILD, 2, "checks")
 def add_check(choose):
     table = choose.relation()

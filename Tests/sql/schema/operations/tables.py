@@ -15,7 +15,7 @@ def new_table(choose, is_temporary=None):
         raise Inapplicable
     if is_temporary is None:
         is_temporary = choose.chance(0.25, "temporary")
-    return f"create temp table {choose.name('t')}" if is_temporary else f"create table {choose.qualified_name('t')}"
+    return f"create temp table {choose.name_or_namesake('t')}" if is_temporary else f"create table {choose.qualified_name('t')}"
 
 
 def table_options(choose, start):
@@ -29,7 +29,8 @@ def table_options(choose, start):
 def partition_key(choose, columns):
     """Returns a PARTITION BY clause, and the columns that a unique key must then have."""
     strategy = choose.one("range", "range", "list", "list", "hash")
-    key = choose.some(choose.of_family(columns, "integer", "text", "date"), 1 if strategy == "list" else 2)
+    enums = [one.name for one in choose.catalog.types.values() if one.kind == "e"] * (strategy != "hash")
+    key = choose.some(choose.of_family(columns, "integer", "text", "date", "boolean", "numeric", *enums), 1 if strategy == "list" else 2)
     if choose.chance(0.1):
         return f" partition by {strategy} (({choose.pick(choose.of_family(columns, 'integer')).name} % 3))", []
     return f" partition by {strategy} ({listed(key)})", key
@@ -39,6 +40,8 @@ def default(choose, column):
     sequences = choose.catalog.of_kind("S")
     if sequences and choose.family(column.type) == "integer" and choose.chance(0.4):
         return f"nextval('{choose.pick(sequences).name}')"
+    if (functions := choose.routines("im")) and choose.family(column.type) == "integer" and choose.chance(0.2):
+        return f"{choose.pick(functions)}(5)"
     return choose.value(column)
 
 
@@ -47,7 +50,7 @@ def identity(choose):
 
 
 def column_definition(choose, column, others):
-    text = f"{column.name} {column.type}"
+    text = f"{column.name} {column.type}{choose.collation(column.type)}"
     if choose.of_family(others, "integer") and choose.chance(0.25, "generated"):
         expression = choose.expression(others)
         column.type = expression.type
@@ -85,7 +88,7 @@ def create_table(choose):
 
 @operation(Purpose.BUILD, 0.6)
 def create_table_like(choose):
-    model = choose.relation()
+    model = choose.relation("rp" if choose.has("trail") else "rpvm")
     start = new_table(choose)
     options = choose.some(("all", "all", "defaults", "constraints", "indexes", "generated", "identity", "comments"), 3)
     return f"{start} (like {model.name} including {' including '.join(options)}){table_options(choose, start)}"
@@ -153,7 +156,7 @@ def change_type(choose):
     using = choose.one("", "", "", f" using {column.name}::text::{new}", f" using {choose.value(Column(column.name, new))}")
     if choose.family(column.type) == "integer" and choose.chance(0.2):
         using = f" using {choose.expression(table.columns).name}"
-    return alter(choose, table, f"alter column {column.name} type {new}{using}")
+    return alter(choose, table, f"alter column {column.name} type {new}{choose.collation(new)}{using}")
 
 
 @operation(Purpose.CHANGE, 2.5, "columns")
@@ -225,4 +228,4 @@ def maintain(choose):
         f"comment on table {table.name} is 'note'", f"comment on column {table.name}.{column} is 'note'",
         f"create statistics {choose.qualified_name('x')}_{choose.number()} on {column}, {choose.pick(table.columns).name} from {table.name}",
         alter(choose, table, f"alter column {column} set {choose.one('statistics 10', 'storage plain', '(n_distinct = 5)')}"),
-        alter(choose, table, choose.one("set (fillfactor = 70)", "reset (fillfactor)", "set logged", "set without cluster")))
+        alter(choose, table, choose.one("set (fillfactor = 70)", "reset (fillfactor)", "set logged", "set unlogged", "set without cluster")))

@@ -114,6 +114,16 @@ def create_immutable_function(choose):
 
 
 @operation(Purpose.BUILD, 1, "routines", "one session")
+def create_row_function(choose):
+    """Its result and its variable have the row type of a relation, which can change later."""
+    relation = choose.relation("rpv")
+    query = f"select * from {relation.name}{choose.where(relation)}"
+    loop = f"declare r {relation.name}%rowtype; begin for r in {query} loop return next r; end loop; end"
+    body = choose.one(f"language sql stable as $$ {query} $$", f"language plpgsql as $$ {loop} $$", f"begin atomic {query}; end")
+    return f"create function {choose.name('rs')}() returns setof {relation.name}{choose.maybe(' security definer', 0.3, 'roles')} {body}"
+
+
+@operation(Purpose.BUILD, 1, "routines", "one session")
 def create_procedure(choose):
     body = f"{writes.plain_write(choose)}; {choose.one('commit; ', 'rollback; ', '')}{writes.plain_write(choose)};"
     return f"create or replace procedure {routine_name(choose, 'pr')}() language plpgsql as $$ begin {body} end $$"
@@ -121,7 +131,8 @@ def create_procedure(choose):
 
 @operation(Purpose.ROWS, 3, "routines")
 def call_routine(choose):
-    return choose.pick([*(f"select {name}()" for name in choose.routines("fn")), *(f"call {name}()" for name in choose.routines("pr"))])
+    forms = {"fn": "select", "rs": "select * from", "pr": "call"}
+    return choose.pick(f"{form} {name}()" for prefix, form in forms.items() for name in choose.routines(prefix))
 
 
 @operation(Purpose.CHANGE, 1.5)

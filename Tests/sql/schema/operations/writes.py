@@ -90,6 +90,8 @@ def upsert(choose):
     arbiter = f"({listed(choose.pick(relation.keys()) if relation.keys() else relation.columns[:1])})"
     if choose.chance(0.15):
         arbiter = f"on constraint {choose.pick(relation.constraints).name}"
+    elif choose.chance(0.1, "indexes"):
+        arbiter = f"({listed(choose.some(relation.columns))}) where {choose.predicate(relation.columns, mostly_true=True)}"
     changes = assignments(choose, relation, signature, "t.")
     if not relation.has_trail and choose.chance(0.4):
         changes = changes.replace("= t.", "= excluded.")
@@ -231,6 +233,12 @@ def write_in_block(choose):
     handler = choose.maybe(" exception when integrity_constraint_violation then raise notice 'trace: handled %', sqlstate;", 0.4, "one session")
     body = "; ".join(plain_write(choose) for _ in range(choose.one(1, 2) if choose.has("one session") else 1))
     return f"do $$ begin {body};{handler} end $$"
+
+
+@operation(Purpose.ROWS, 0.5, "one session")
+def write_dynamically(choose):
+    """The output of EXPLAIN differs, but its effects and its checks of privileges must not."""
+    return f"do $$ begin execute $q$ {choose.one('', 'explain ', 'explain analyze ')}{plain_write(choose)} $q$; end $$"
 
 
 @operation(Purpose.ROWS, 0.5, "one session")
