@@ -156,8 +156,6 @@ class Generator:
             self._add(lambda: functools.partial(access.change_rights_of, role=role), tolerance=0, attempts=5)
         self._keep(f"set local role {role}")
         for _ in range(self._random.randint(2, 6)):
-            if self._connection.has_failed:
-                break
             self._add(lambda: self._draw(WORKING), keeps_denials=True)
         self._keep("rollback" if choose.chance(0.6) else "commit")
 
@@ -224,7 +222,7 @@ class Generator:
 
     def _add(self, draw, tolerance=None, attempts=30, keeps_denials=False):
         """Tries the operations that `draw` returns until a step is kept. Returns false if none was."""
-        for _ in range(attempts):
+        for _ in range(0 if self._connection.has_failed else attempts):
             try:
                 made = draw()(self._choose)
             except Inapplicable:

@@ -110,7 +110,9 @@ def drop_table(choose):
 
 @operation(Purpose.CHANGE, 2, "truncate")
 def truncate(choose):
-    tables = ", ".join(choose.only(choose.relation()) for _ in range(choose.one(1, 1, 2)))
+    """PostgreSQL ignores the second mention of a table, and so its children in `ONLY t, t`. No table is therefore named twice."""
+    chosen = [choose.relation() for _ in range(choose.one(1, 1, 2))]
+    tables = ", ".join({table.name: choose.only(table) for table in chosen}.values())
     return f"truncate {tables}{choose.maybe(' restart identity', 0.4, 'sequences')}{choose.maybe(' cascade')}"
 
 
