@@ -3,6 +3,8 @@
 import collections
 import itertools
 
+from connection import Result
+
 from . import integrity, state, steps
 from .differences import Difference, Found, Remedy
 
@@ -39,6 +41,16 @@ def surplus(ours, theirs):
     ours = collections.Counter(ours)
     theirs = collections.Counter(theirs)
     return sorted((ours - theirs).elements(), key=str), sorted((theirs - ours).elements(), key=str)
+
+
+def outcome(session, step):
+    """Runs a step. An error that a block has handled counts as its result, because the block then has no effect either."""
+    result = session.run_step(step)
+    handled = next((trace for trace in session.traces if trace.startswith("handled ")), None)
+    if handled is None or result.state:
+        return result
+    _, state, message = handled.split(" ", 2)
+    return Result(state, message, context=step)
 
 
 def built_in_types(result):
@@ -92,11 +104,10 @@ class _Run:
                 self._compare_sets("slot", *(slot.read() for slot in self._slots))
 
     def _compare_statement(self, step):
-        ours = self._ours.run_step(step)
-        theirs = self._theirs.run_step(step)
-        has_handled_error = all(any(trace.startswith("handled") for trace in session.traces) for session in (self._ours, self._theirs))
-        self._has_failed_since_alignment |= has_handled_error or may_have_computed_rows(theirs)
-        if ours.state != theirs.state:
+        ours = outcome(self._ours, step)
+        theirs = outcome(self._theirs, step)
+        self._has_failed_since_alignment |= may_have_computed_rows(theirs)
+        if ours.state != theirs.state or self._ours.has_failed != self._theirs.has_failed:
             self._explain("outcome", ours, theirs)
         elif ours.state is None:
             if ours.tag != theirs.tag:
@@ -105,7 +116,7 @@ class _Run:
                 self._explain("rows", ours, theirs)
             if built_in_types(ours) != built_in_types(theirs):
                 self._explain("types of the result", ours.types, theirs.types)
-            self._compare_sets("traces of a handled error" if has_handled_error else "traces", self._ours.traces, self._theirs.traces)
+            self._compare_sets("traces", self._ours.traces, self._theirs.traces)
 
     def _compare_call(self, step):
         ours = self._filestore.call(step)

@@ -59,22 +59,26 @@ def order_of_errors_in_the_targets_of_a_write(difference):
 
 
 @rule(Remedy.NONE)
+def order_of_a_missing_replica_identity_and_another_error(difference):
+    """FileStore checks the replica identity while it binds the statement, and PostgreSQL when the statement starts."""
+    return bool(difference.states) and all(difference.states) and "which is in publication" in difference.ours.message
+
+
+@rule(Remedy.NONE)
+def order_of_a_denied_call_and_an_error_in_a_row(difference):
+    """FileStore checks EXECUTE on the function of a stored expression when it calls it, and PostgreSQL before the first row."""
+    return difference.states[1:] == ("42501",) and "for function" in difference.theirs.message and is_row_error(difference.ours)
+
+
+@rule(Remedy.NONE)
 def order_of_a_missing_privilege_and_another_error(difference):
     """The statement would fail for another reason even with the privilege."""
     return "42501" in difference.states and all(state and state.startswith((*DEFINITION_ERRORS, "25001", "25006")) for state in difference.states)
 
 
-@rule(Remedy.NONE)
-def calls_before_a_handled_error(difference):
-    """A statement computes several rows at once, so one that fails can have called other functions."""
-    return difference.aspect == "traces of a handled error"
-
-
 @rule(Remedy.OMIT_STEP)
 def order_of_rows_under_a_unique_key(difference):
     """Uniqueness is checked after each row, so the outcome of an update of several rows depends on their order."""
-    if difference.aspect == "traces" and "handled 23505" in difference.ours + difference.theirs:
-        return difference.step_has(r"\bupdate\b")
     if set(difference.states) != {None, "23505"}:
         return False
     if re.search(r"\bupdate\b|SQL function", difference.ours.context + difference.theirs.context, re.IGNORECASE):
@@ -245,7 +249,7 @@ def descendant_without_a_replica_identity(difference):
     if difference.states[1:] not in (("55000",), ("42P10",)) or not difference.history_has("partition by|inherit"):
         return False
     table = re.match(r'cannot (?:update|delete from) table "(\w+)"', difference.theirs.message)
-    return bool(table) and not difference.step_has(rf"(update|delete from|into) (only )?(\w+\.)?{table[1]}\b")
+    return bool(table) and not difference.step_has(rf"(update|delete from|^merge into|^insert into) (only )?(\w+\.)?{table[1]}\b")
 
 
 @rule(Remedy.NONE)
@@ -342,8 +346,9 @@ def view_of_itself(difference):
 
 @rule(Remedy.OMIT_STEP)
 def change_under_a_standard_body(difference):
-    """Some changes of a table are refused while a function with BEGIN ATOMIC writes to it (Docs/SQL/Functions.md)."""
-    return refuses(difference, "unquoted body")
+    """Some changes of a table are refused while a function with BEGIN ATOMIC writes to it or reads its whole rows (Docs/SQL/Functions.md)."""
+    uses_whole_row = refuses(difference, "used by a function") and difference.history_has("begin atomic .*to_jsonb")
+    return uses_whole_row or refuses(difference, "unquoted body")
 
 
 @rule(Remedy.OMIT_STEP)
@@ -375,7 +380,7 @@ def printed_form_of_an_expression(difference):
 @rule(Remedy.NONE)
 def function_of_a_temporary_table(difference):
     """A function that depends on a temporary table is temporary itself (Docs/SQL/Temporary-tables.md)."""
-    return difference.aspect == "catalog of routines" and not difference.ours and difference.history_has("create temp") and difference.history_has("begin atomic")
+    return difference.aspect == "catalog of routines" and not difference.ours and difference.history_has("create temp") and difference.history_has("begin atomic|returns setof")
 
 
 # -- slots

@@ -29,11 +29,11 @@ def set_constraints_ignores_a_namesake(difference):
 
 
 @rule(Remedy.NONE)
-def printed_array_of_a_domain_with_a_modifier(difference):
-    """A constant array of a domain over `numeric(4,1)` or `char(3)` is printed as it was written, without the padding."""
-    if not difference.aspect.startswith("catalog") or not re.search(r"::(\w+\.)?y\d+\[]", str(difference.ours)):
+def printed_constant_with_a_nested_modifier(difference):
+    """In a constant array or record, a value of a domain over `numeric(4,1)` or `char(3)` is printed as it was written, without padding."""
+    if not difference.aspect.startswith("catalog") or not re.search(r"[)}]'::(\w+\.)?[ytv]\d", str(difference.ours)):
         return False
-    return re.sub(r'\.?0\b|[ "()]', "", str(difference.ours)) == re.sub(r'\.?0\b|[ "()]', "", str(difference.theirs))
+    return re.sub(r'\.?0\b|[ "()\\]', "", str(difference.ours)) == re.sub(r'\.?0\b|[ "()\\]', "", str(difference.theirs))
 
 
 @rule(Remedy.NONE)
@@ -54,3 +54,9 @@ def removal_needs_execute_on_an_index_function(difference):
 def condition_of_copy_needs_no_privilege(difference):
     """PostgreSQL requires SELECT on its columns."""
     return difference.states[1:] == ("42501",) and difference.step_has("^copy .* from stdin .* where ")
+
+
+@rule(Remedy.NONE)
+def two_columns_of_a_view_for_one_of_its_table(difference):
+    """An INSERT that names both fails as if it had named one twice."""
+    return difference.states == ("42701", "42601") and difference.step_has(r"insert into (\w+\.)?v\d")

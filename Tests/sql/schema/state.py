@@ -40,7 +40,7 @@ CATALOG_QUERIES = {
         select schemaname || '.' || sequencename, data_type, start_value, min_value, max_value, increment_by, cycle, last_value
         from pg_sequences where schemaname !~ '^pg_temp'""",
     "types": """
-        select t.oid::regtype, typtype, typowner::regrole, typnotnull, typdefault, obj_description(t.oid, 'pg_type'),
+        select t.oid::regtype, typtype, typowner::regrole, typnotnull, pg_get_expr(typdefaultbin, 0), obj_description(t.oid, 'pg_type'),
           array(select item::text from unnest(coalesce(typacl, acldefault('T', typowner))) item order by 1),
           array(select enumlabel from pg_enum where enumtypid = t.oid order by enumsortorder)
         from pg_type t where typnamespace in ({spaces}) and typname ~ '^y'""",

@@ -131,8 +131,9 @@ def write_with_join(choose):
     if choose.chance(0.35):
         return f"delete from {choose.only(relation)} t using {join}"
     changes = assignments(choose, relation, new_signature(choose), "t.")
-    # PostgreSQL can compute the new values once for each match.
-    return f"update {choose.only(relation)} t set {changes.replace('tester.tick', '')} from {join}"
+    # PostgreSQL can compute the new values once for each match, so they must not be volatile.
+    changes = changes.replace("tester.tick", "").replace("= default", "= null")
+    return f"update {choose.only(relation)} t set {changes} from {join}"
 
 
 @operation(Purpose.ROWS, 3, "many rows")
@@ -230,7 +231,7 @@ def plain_write(choose):
 
 @operation(Purpose.ROWS, 1.5, "routines")
 def write_in_block(choose):
-    handler = choose.maybe(" exception when integrity_constraint_violation then raise notice 'trace: handled %', sqlstate;", 0.4, "one session")
+    handler = choose.maybe(" exception when integrity_constraint_violation then raise notice 'trace: handled % %', sqlstate, sqlerrm;", 0.4, "one session")
     body = "; ".join(plain_write(choose) for _ in range(choose.one(1, 2) if choose.has("one session") else 1))
     return f"do $$ begin {body};{handler} end $$"
 
