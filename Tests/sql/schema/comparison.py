@@ -59,7 +59,7 @@ def built_in_types(result):
 
 def may_have_computed_rows(result):
     """Returns whether a statement has failed in a way that is possible after its first row."""
-    return result.state is not None and (result.state == "42501" or not result.state.startswith(("42", "25", "2B", "3F")))
+    return result.state is not None and (result.state in ("42501", "42P17") or not result.state.startswith(("42", "25", "2B", "3F")))
 
 
 class _Run:

@@ -8,38 +8,12 @@ KNOWN = Rules()
 rule = KNOWN.rule
 
 
-@rule(Remedy.OMIT_STEP)
-def replica_identity_is_checked_by_the_planner(difference):
-    """So PREPARE and CREATE FUNCTION fail, and the error precedes that of a missing privilege."""
-    if difference.states[:1] not in (("55000",), ("42P10",)) or "which is in publication" not in difference.ours.message:
-        return False
-    return difference.theirs.state == "42501" or difference.step_has("^(prepare|create or replace function)")
-
-
-@rule(Remedy.OMIT_STEP)
-def prepare_checks_the_arbiter(difference):
-    """PREPARE reports an unusable target of ON CONFLICT, which PostgreSQL reports only at EXECUTE."""
-    return difference.states in (("55000", None), ("42P10", None), ("42809", None)) and difference.step_has("^prepare .* on conflict")
-
-
-@rule(Remedy.OMIT_STEP)
-def set_constraints_ignores_a_namesake(difference):
-    """SET CONSTRAINTS accepts a name if one constraint with it is deferrable. PostgreSQL requires that of all."""
-    return difference.states == (None, "42809") and difference.step_has("^set constraints")
-
-
 @rule(Remedy.NONE)
 def printed_constant_with_a_nested_modifier(difference):
     """In a constant array or record, a value of a domain over `numeric(4,1)` or `char(3)` is printed as it was written, without padding."""
     if not difference.aspect.startswith("catalog") or not re.search(r"[)}]'::(\w+\.)?[ytv]\d", str(difference.ours)):
         return False
     return re.sub(r'\.?0\b|[ "()\\]', "", str(difference.ours)) == re.sub(r'\.?0\b|[ "()\\]', "", str(difference.theirs))
-
-
-@rule(Remedy.NONE)
-def stored_null_default(difference):
-    """DEFAULT NULL is stored for a type that contains a domain."""
-    return difference.symptom() == "catalog of columns, property 8" and (difference.ours[0][8] or "").startswith("NULL::")
 
 
 @rule(Remedy.OMIT_STEP)
