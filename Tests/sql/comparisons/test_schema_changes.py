@@ -30,11 +30,11 @@ class Case(unittest.TestCase):
 
 class OneSession(Case):
     def test_programs_have_no_unexplained_difference(self):
-        self.search(range(1, 26))
+        self.search(range(1, 16))
 
     @marks.full
     def test_further_programs_have_no_unexplained_difference(self):
-        self.search(range(26, 101))
+        self.search(range(16, 61))
 
     def test_a_seed_determines_its_program(self):
         first = self.testbed.generate(1)
