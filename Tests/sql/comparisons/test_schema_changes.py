@@ -11,16 +11,18 @@ TABLE = ["create table t1 (id int primary key, a int, trail text)", "insert into
 
 class Case(unittest.TestCase):
     sessions = 1
+    nodes = 1
 
     @classmethod
     def setUpClass(cls):
-        cls.testbed = cls.enterClassContext(Testbed(cls.sessions))
+        cls.testbed = cls.enterClassContext(Testbed(cls.sessions, cls.nodes))
 
     def search(self, seeds):
         search = Search(shrinks=False)
+        options = f"--sessions {self.sessions} --nodes {self.nodes}"
         for seed in seeds:
             if difference := search.examine(self.testbed, seed, self.testbed.generate(seed)):
-                self.fail(f"{difference.step}\n{difference.describe()}\nShrink it with: Tests/sql/schema/run --seed {seed} --sessions {self.sessions}")
+                self.fail(f"{difference.step}\n{difference.describe()}\nShrink it with: Tests/sql/schema/run --seed {seed} {options}")
         print(search.summary())
 
     def assert_finds(self, aspect, *program):
@@ -68,6 +70,13 @@ class OneSession(Case):
         program = [*TABLE, "create table t2 (id int)", "begin", "update t1 set a = 5 /*filestore + 1*/", "insert into t2 values (1)", "commit"]
         difference = Search().examine(self.testbed, "planted", program)
         self.assertEqual(difference.history, [*TABLE, program[4], steps.CHECK])
+
+
+class ThreeNodes(Case):
+    nodes = 3
+
+    def test_programs_have_no_unexplained_difference(self):
+        self.search(range(101, 104))
 
 
 class SeveralSessions(Case):

@@ -11,7 +11,7 @@ FEATURES = (
     "policies", "roles", "schemas", "renames", "drops", "temporary", "truncate", "copy", "merge", "upserts", "prepared", "cursors",
     "transactions", "savepoints", "isolation", "volatile", "publications", "slots", "maintenance", "colocation", "row API",
     "extended protocol", "sharding", "many rows", "large values", "nested types", "stored code", "alternating sessions",
-    "namesakes", "collations")
+    "namesakes", "collations", "unlogged")
 ROLES = ("u1", "u2")
 
 # The values of each family of types, in ascending order. They are few, so that keys collide and conditions match.

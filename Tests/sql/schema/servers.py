@@ -195,7 +195,7 @@ class FileStore(Server):
         super().__init__([postgres.connection_string(self.cluster, node) for node in self.nodes], steps.for_filestore)
         if nodes > 1:
             # The first nodes in the list do not lead the database's shard.
-            leader = self.cluster.leader_of("pg_catalog.leases")
+            leader = self.cluster.leader_of("sql.catalog")
             self.nodes.sort(key=lambda node: node == leader)
 
     def _destroy(self):

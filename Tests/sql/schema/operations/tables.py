@@ -204,6 +204,11 @@ def move_table(choose):
     return f"alter table {table.name} /*filestore {move},*/ set without oids"
 
 
+@operation(Purpose.CHANGE, 0.7, "unlogged")
+def change_persistence(choose):
+    return alter(choose, choose.relation(), choose.one("set unlogged", "set unlogged", "set logged"))
+
+
 @operation(Purpose.CHANGE, 0.7, "maintenance")
 def comment(choose):
     table = choose.relation()
@@ -230,4 +235,4 @@ def maintain(choose):
         f"comment on table {table.name} is 'note'", f"comment on column {table.name}.{column} is 'note'",
         f"create statistics {choose.qualified_name('x')}_{choose.number()} on {column}, {choose.pick(table.columns).name} from {table.name}",
         alter(choose, table, f"alter column {column} set {choose.one('statistics 10', 'storage plain', '(n_distinct = 5)')}"),
-        alter(choose, table, choose.one("set (fillfactor = 70)", "reset (fillfactor)", "set logged", "set unlogged", "set without cluster")))
+        alter(choose, table, choose.one("set (fillfactor = 70)", "reset (fillfactor)", "set logged", "set without cluster")))
