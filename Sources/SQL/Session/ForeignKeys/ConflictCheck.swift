@@ -62,17 +62,4 @@ struct ConflictCheck {
     }
     try finder.check(event.values.map { $0[0].bytes })
   }
-
-  /// Returns the OIDs of the indexes to which SET CONSTRAINTS applies, including those of partitions.
-  func deferrableConstraints(named name: String, of tables: [TableDescriptor]) -> [OID] {
-    var found: [OID] = []
-    for table in tables {
-      guard let index = table.indexes.first(where: { $0.name == name && $0.isDeferrable }) else { continue }
-      found.append(index.oid)
-      for leaf in catalog.stored.leaves(of: table) {
-        if let copy = catalog.stored.index(of: leaf, inheriting: index.oid) { found.append(copy.oid) }
-      }
-    }
-    return found
-  }
 }

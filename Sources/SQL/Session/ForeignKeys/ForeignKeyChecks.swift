@@ -443,62 +443,14 @@ package final class ForeignKeyChecks {
       state.defers = [:]
     }
     for name in names {
-      let resolver = try session.names()
-      let (tables, count) = try Self.owners(ofConstraint: name, resolver)
-      let keys = tables.flatMap(\.foreignKeys).filter { $0.name == name.name && $0.options.isDeferrable }
-      let constraints: [TriggerDescriptor.Constraint] = tables.flatMap { $0.triggers }.compactMap { $0.constraint }
-      let triggers = constraints.filter { $0.name == name.name && $0.isDeferrable }
-      let indexes: [IndexDescriptor] = tables.flatMap { $0.indexes }.filter { $0.name == name.name && $0.isDeferrable }
-      guard !isDeferred || keys.count + triggers.count + indexes.count >= count else {
+      let constraints = try NamedConstraints(name, session.names())
+      guard !isDeferred || constraints.areAllDeferrable else {
         throw SQLError(.wrongObjectType, "constraint \"\(name.name)\" is not deferrable")
       }
-      for trigger in triggers { state.defers[trigger.oid] = isDeferred }
-      let indexed = ConflictCheck(session).deferrableConstraints(named: name.name, of: tables)
-      for constraint in indexed { state.defers[constraint] = isDeferred }
-      for key in keys { state.defers[key.oid] = isDeferred }
-      for table in tables where table.isPartitioned {
-        for copy in Self.copies(ofConstraint: name.name, of: table, in: resolver.catalog.stored) {
-          state.defers[copy] = isDeferred
-        }
-      }
+      for oid in constraints.deferrable { state.defers[oid] = isDeferred }
     }
     try session.transaction.triggers.fireDeferred(isCommitting: false)
     try checkDeferred { !self.isDeferred($0) }
-  }
-
-  /// Finds the first schema that has constraints with this name. Returns their tables, and their number, which includes those of
-  /// domains. Throws 42704.
-  private static func owners(ofConstraint name: Syntax.Name, _ resolver: NameResolver) throws -> (
-    tables: [TableDescriptor], count: Int
-  ) {
-    if let error = resolver.missingSchema(of: name) { throw error }
-    let catalog = resolver.catalog
-    let schemas = name.schema.map { [catalog.schema(named: $0)].compactMap(\.self) } ?? resolver.searchedSchemas
-    for schema in schemas {
-      let tables = catalog.tables(withConstraintNamed: name.name).filter { $0.schema == schema.oid }
-      let count = tables.count + catalog.types(withConstraintNamed: name.name).count { $0.schema == schema.oid }
-      if count > 0 { return (tables, count) }
-    }
-    throw SQLError(.undefinedObject, "constraint \"\(name.name)\" does not exist")
-  }
-
-  /// Returns the foreign keys and the constraint triggers that partitions have inherited from a constraint.
-  private static func copies(ofConstraint name: String, of table: TableDescriptor, in catalog: StoredCatalog) -> [OID] {
-    var family: Set<OID?> = []
-    for key in table.foreignKeys where key.name == name { family.insert(key.oid) }
-    for trigger in table.triggers where trigger.constraint?.name == name { family.insert(trigger.oid) }
-    var found: [OID] = []
-    for partition in catalog.descendants(of: table.oid) {
-      for key in partition.foreignKeys where family.contains(key.inheritedFrom) {
-        family.insert(key.oid)
-        found.append(key.oid)
-      }
-      for trigger in partition.triggers where family.contains(trigger.inheritedFrom) {
-        family.insert(trigger.oid)
-        if let constraint = trigger.constraint { found.append(constraint.oid) }
-      }
-    }
-    return found
   }
 
   private func run(_ event: Event) throws {
