@@ -54,7 +54,8 @@ class OneSession(Case):
         self.assert_finds("catalog of columns", "alter table t1 add b int /*filestore default null::int + 1*/")
 
     def test_a_program_continues_after_an_explained_difference(self):
-        self.assert_finds("rows", "create table t2 (a numeric primary key)", "alter table t1 add foreign key (a) references t2", "select 1 /*filestore + 1*/ as a")
+        refused = ["create table t2 (a numeric primary key)", "alter table t1 add foreign key (a) references t2"]
+        self.assert_finds("rows", *refused, "select 1 /*filestore + 1*/ as a")
 
     def test_a_program_ends_with_fscluster_check(self):
         function = "create or replace function f(n int) returns bool immutable language plpgsql as 'begin return n > 0 {}; end'"

@@ -380,7 +380,8 @@ def printed_form_of_an_expression(difference):
 @rule(Remedy.NONE)
 def function_of_a_temporary_table(difference):
     """A function that depends on a temporary table is temporary itself (Docs/SQL/Temporary-tables.md)."""
-    return difference.aspect == "catalog of routines" and not difference.ours and difference.history_has("create temp") and difference.history_has("begin atomic|returns setof")
+    is_missing = difference.aspect == "catalog of routines" and not difference.ours
+    return is_missing and difference.history_has("create temp") and difference.history_has("begin atomic|returns setof")
 
 
 # -- slots

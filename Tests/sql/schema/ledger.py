@@ -25,7 +25,8 @@ SETUP = [
 def bank_step(choose):
     payer, payee = choose.random.sample((1, 2, 3), 2)
     transfer = f"update bank.account set balance = balance - 7 where id = {payer}; update bank.account set balance = balance + 7 where id = {payee}"
-    change = choose.one(f"alter column balance type {choose.one('int', 'bigint')}", "add unique (balance, id)", "/*filestore set (colocation = 'x'),*/ set without oids")
+    change = choose.one(f"alter column balance type {choose.one('int', 'bigint')}",
+                        "add unique (balance, id)", "/*filestore set (colocation = 'x'),*/ set without oids")
     return choose.one(transfer, transfer, f"do $$ begin {transfer}; end $$", SUM_QUERY, f"alter table bank.account {change}")
 
 

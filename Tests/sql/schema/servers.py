@@ -229,4 +229,5 @@ class FileStore(Server):
     def last_words(self):
         """Returns the lines of the nodes' logs that explain a lost connection."""
         logs = "".join(self.cluster.log_end(node, 200) for node in self.nodes)
-        return "\n".join(line[:80] + " ..." + line[-300:] if len(line) > 400 else line for line in logs.splitlines() if any(word in line for word in ("Fatal", "trap", "recondition")))
+        lines = [line for line in logs.splitlines() if any(word in line for word in ("Fatal", "trap", "recondition"))]
+        return "\n".join(line[:80] + " ..." + line[-300:] if len(line) > 400 else line for line in lines)

@@ -3,7 +3,8 @@
 import re
 
 # Kinds of steps that can usually be removed all at once.
-IDLE_STEPS = (r"/\*(check|slot|switch)|select \*|select [a-z]+ ?,|table |fetch|move|analyze|comment|lock|vacuum", r".*\b(role|grant|revoke|owner|policy)\b", r".*publication")
+IDLE_STEPS = (r"/\*(check|slot|switch)|select \*|select [a-z]+ ?,|table |fetch|move|analyze|comment|lock|vacuum",
+              r".*\b(role|grant|revoke|owner|policy)\b", r".*publication")
 # The optional clauses of definitions, and the annotations that place a table.
 CLAUSES = re.compile(
     r" /\*filestore with .*?\*/| isolation level .*| returning \S+$| (?:not valid|match full|nulls not distinct|cascade$|concurrently|not null)"

@@ -10,7 +10,8 @@ SLOT = "tester"
 CATALOG_QUERIES = {
     "relations": """
         select oid::regclass, relkind, relowner::regrole, relispartition, pg_get_expr(relpartbound, oid), pg_get_partkeydef(oid), relrowsecurity,
-          relforcerowsecurity, relreplident::text || relpersistence::text, relispopulated, reloptions, relchecks, reloftype::regtype, obj_description(oid, 'pg_class')
+          relforcerowsecurity, relreplident::text || relpersistence::text, relispopulated, reloptions, relchecks, reloftype::regtype,
+          obj_description(oid, 'pg_class')
         from pg_class where relnamespace in ({spaces})""",
     "privileges": """
         select oid::regclass,
@@ -52,7 +53,8 @@ CATALOG_QUERIES = {
         select nspname, nspowner::regrole, array(select item::text from unnest(coalesce(nspacl, acldefault('n', nspowner))) item order by 1)
         from pg_namespace where oid in ({spaces})""",
     "default privileges": """
-        select defaclrole::regrole || ' ' || defaclnamespace::regnamespace || ' ' || defaclobjtype::text, array(select item::text from unnest(defaclacl) item order by 1)
+        select defaclrole::regrole || ' ' || defaclnamespace::regnamespace || ' ' || defaclobjtype::text,
+          array(select item::text from unnest(defaclacl) item order by 1)
         from pg_default_acl""",
     "owners of sequences": """
         select objid::regclass, refobjid::regclass, refobjsubid, deptype from pg_depend

@@ -222,7 +222,8 @@ def comment(choose):
 def change_conditionally(choose):
     table = choose.relation()
     name = choose.pick(COLUMN_NAMES[2:5])
-    return alter(choose, table, choose.one(f"add column if not exists {column_definition(choose, Column(name, 'numeric'), [])}", f"drop column if exists {name}",
+    definition = column_definition(choose, Column(name, "numeric"), [])
+    return alter(choose, table, choose.one(f"add column if not exists {definition}", f"drop column if exists {name}",
                                            f"drop constraint if exists {choose.constraint_name()}"))
 
 

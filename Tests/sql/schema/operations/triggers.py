@@ -55,7 +55,8 @@ def create_transition_trigger(choose):
     event, ages = choose.one(("insert", ["new"]), ("delete", ["old"]), ("update", ["old", "new"]))
     names = " ".join(f"{age} table as {age}_rows" for age in ages)
     function = call(choose, arguments=[f"{age}_rows" for age in ages])
-    return f"create trigger {choose.name('g')} after {event} on {table.name} referencing {names} for each {choose.one('statement', 'statement', 'row')} {function}"
+    level = choose.one("statement", "statement", "row")
+    return f"create trigger {choose.name('g')} after {event} on {table.name} referencing {names} for each {level} {function}"
 
 
 @operation(Purpose.BUILD, 4, "triggers", "deferral")
