@@ -61,8 +61,9 @@ struct ColumnEditor {
     return named == .default ? nil : named ?? type.definition.flatMap { SQLType($0).underlying?.collation }
   }
 
-  /// Checks the columns of a relation, and keeps their types from being dropped.
-  func check(_ columns: [ColumnDescriptor], areStored: Bool = true) throws {
+  /// Checks the columns of a relation, and keeps their types from being dropped. With `newCount`, only that many of the last
+  /// columns are new, and the types of the others need no privilege.
+  func check(_ columns: [ColumnDescriptor], areStored: Bool = true, newCount: Int? = nil) throws {
     guard columns.count <= SQLLimits.columnsMax, columns.last?.id ?? 0 <= SQLLimits.columnsMax else {
       throw SQLError(.tooManyColumns, "tables can have at most \(SQLLimits.columnsMax) columns")
     }
@@ -90,7 +91,7 @@ struct ColumnEditor {
         throw SQLError.unsupported("a column of type \(column.type.displayName)")
       }
     }
-    try editor.requireUsage(of: columns.map { $0.type })
+    try editor.requireUsage(of: columns.suffix(newCount ?? columns.count).map { $0.type })
     try editor.depend(on: columns.flatMap { $0.typeAndCollation })
   }
 
@@ -142,7 +143,7 @@ struct ColumnEditor {
       try Self.checkName(name)
       table.lastColumn += 1
       table.columns.append(try descriptor(request.column, id: table.lastColumn))
-      try check(table.columns)
+      try check(table.columns, newCount: 1)
       added.append(request)
     }
     guard !added.isEmpty else { return [] }

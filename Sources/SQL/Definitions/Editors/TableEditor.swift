@@ -263,6 +263,12 @@ struct TableEditor {
         _ = try run(Syntax.Modification(table: name, action: .delete, returning: []))
       }
     }
+    // A partition of a table that is named later may refer to an earlier one.
+    for oid in oids {
+      for partition in try editor.lockDescendants(of: oid) where !oids.contains(partition.oid) {
+        oids.append(partition.oid)
+      }
+    }
     var position = 0
     while position < oids.count {
       let table = try editor.lockTable(oids[position])

@@ -53,7 +53,7 @@ struct InheritedParts {
         added.append(column)
       }
       guard !added.isEmpty else { return [] }
-      try ColumnEditor(editor).check(child.columns)
+      try ColumnEditor(editor).check(child.columns, newCount: 0)
       let copier = try DefinitionCopier(fromParent: parent, to: child, editor)
       for (position, column) in zip(old.columns.count..., added) {
         child.columns[position].generation = try column.generation.map { try copier.copy($0) }

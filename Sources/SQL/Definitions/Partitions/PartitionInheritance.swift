@@ -162,7 +162,7 @@ struct PartitionInheritance {
         table.lastColumn += 1
         table.columns.append(column.inherited(id: table.lastColumn))
       }
-      try ColumnEditor(editor).check(table.columns)
+      try ColumnEditor(editor).check(table.columns, newCount: 0)
       try DefinitionCopier(fromParent: parent, to: table, editor).addGenerationExpressions(to: &table)
       try ColumnEditor(editor).fillAndSave(&table, from: old)
     }

@@ -19,3 +19,12 @@ insert into t values (1, 1)
 > INSERT 0 1
 insert into t values (1, 2)
 > ERROR 23503
+-- TRUNCATE includes the partitions of all named tables before it looks for foreign keys.
+create table named_first (id int primary key)
+> CREATE TABLE
+create table named_later (id int) partition by list (id)
+> CREATE TABLE
+create table named_later_part partition of named_later (foreign key (id) references named_first) default
+> CREATE TABLE
+truncate named_first, named_later
+> TRUNCATE TABLE

@@ -61,3 +61,32 @@ drop role owners_deleter
 > DROP ROLE
 copy no_such_schema.numbered from stdin
 > ERROR 3F000
+-- A new column needs USAGE only on its own type.
+create role owners_adder
+> CREATE ROLE
+create domain closed as int
+> CREATE DOMAIN
+create table widened (a closed)
+> CREATE TABLE
+create table widened_child () inherits (widened)
+> CREATE TABLE
+revoke usage on type closed from public
+> REVOKE
+grant usage on schema script to owners_adder
+> GRANT
+alter table widened owner to owners_adder
+> ALTER TABLE
+alter table widened_child owner to owners_adder
+> ALTER TABLE
+set role owners_adder
+> SET
+alter table widened add b int
+> ALTER TABLE
+alter table widened add c closed
+> ERROR 42501
+reset role
+> RESET
+drop owned by owners_adder
+> DROP OWNED
+drop role owners_adder
+> DROP ROLE
