@@ -140,15 +140,18 @@ struct TypeEditor {
   private func apply(_ change: Syntax.TableChange, to oid: OID) throws {
     var type = try lock(oid)
     switch change {
-    case .addColumn(let attribute, _, _): try append(attribute, to: &type)
+    case .addColumn(let attribute, _, _):
+      try append(attribute, to: &type)
+      try check(Array(type.columns.suffix(1)))
     case .alterColumn(let name, .setType(let new)):
       let position = try type.asTable.position(of: Syntax.Name(name: name))
       var column = try ColumnEditor(editor).descriptor(named: name, new.type, id: type.columns[position].id)
       column.comment = type.columns[position].comment
       type.columns[position] = column
+      try check([column])
     default: return
     }
-    try check(type.columns)
+    try ColumnEditor(editor).check(type.columns, areStored: false, newCount: 0)
     try editor.save(.type(type))
   }
 

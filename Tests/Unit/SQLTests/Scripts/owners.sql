@@ -78,8 +78,16 @@ alter table widened owner to owners_adder
 > ALTER TABLE
 alter table widened_child owner to owners_adder
 > ALTER TABLE
+create type widened_type as (a closed)
+> CREATE TYPE
+alter type widened_type owner to owners_adder
+> ALTER TYPE
 set role owners_adder
 > SET
+alter type widened_type add attribute b int
+> ALTER TYPE
+alter type widened_type alter attribute b type closed
+> ERROR 42501
 alter table widened add b int
 > ALTER TABLE
 alter table widened add c closed
