@@ -30,11 +30,18 @@ package struct TestConstant: Sendable {
 
   /// Returns nil if the seed leaves the default. The result does not depend on which other constants exist.
   func value(forSeed seed: UInt64) -> Int? {
-    var groupRandom = Self.random(for: group.rawValue, seed: seed)
     var random = Self.random(for: name, seed: seed)
-    // The constants of one group can hide the code that those of another would reach.
-    guard groupRandom.chance(3, outOf: 4), random.chance(1, outOf: rarity) else { return nil }
+    guard Self.groups(changedBy: seed).contains(group), random.chance(1, outOf: rarity) else { return nil }
     return choices[Int(random.below(UInt64(choices.count)))]
+  }
+
+  /// Some seeds leave out a group, because its constants can hide the code that those of another would reach.
+  private static func groups(changedBy seed: UInt64) -> [Group] {
+    let chosen = Group.allCases.filter { group in
+      var random = Self.random(for: group.rawValue, seed: seed)
+      return random.chance(3, outOf: 4)
+    }
+    return chosen.isEmpty ? Group.allCases : chosen
   }
 
   private static func random(for name: String, seed: UInt64) -> SeededRandom {
