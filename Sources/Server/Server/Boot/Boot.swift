@@ -350,7 +350,6 @@ package enum Boot {
       idleBytes: bufferBytes + (4 << 20))
     limits.memory = memory.forPages
     configuration.testSwitches.constants.apply(NodeConstants.settings, to: &settings)
-    configuration.testSwitches.constants.apply(NodeConstants.store, to: &limits)
     do throws(OpenError) {
       let node = try Node.open(
         settings, identity: lane.identity, start: lane.start, files: directory, storeLimits: limits,

@@ -1,12 +1,12 @@
 import FSNode
 import FSPrimitives
-import FSStore
 
 /// The constants of a lane that tests can change. The simulator gives most of them similar values.
 ///
-/// They make small requests take the paths of large ones. Timeouts and limits that reject requests are not among them.
+/// They make small requests take the paths of large ones. Timeouts and limits that reject requests are not among them. Neither is
+/// `StoreLimits.missChance`: a command starts again after each miss, so one that reads many pages would never finish.
 enum NodeConstants {
-  static var all: [TestConstant] { settings.map(\.constant) + store.map(\.constant) }
+  static var all: [TestConstant] { settings.map(\.constant) }
   static var settings: [BoundConstant<NodeSettings>] { transactions + commands + shards }
 
   private static let transactions: [BoundConstant<NodeSettings>] = [
@@ -43,9 +43,5 @@ enum NodeConstants {
     .init("snapshot-part-bytes", .storage, [2 << 10]) { $0.limits.snapshotPartBytes = $1 },
     .init("merge-entries", .storage, [8]) { $0.limits.mergeEntriesMax = $1 },
     .init("split-copy-bytes", .storage, [256, 4_000]) { $0.limits.splitCopyStepBytes = $1 },
-  ]
-
-  static let store: [BoundConstant<StoreLimits>] = [
-    .init("page-misses-per-mille", .storage, [20, 200]) { $0.missChance = UInt64($1) }
   ]
 }
