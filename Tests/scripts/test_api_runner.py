@@ -7,6 +7,7 @@ import sys
 import tempfile
 import textwrap
 import unittest
+import unittest.mock
 
 RUNNER = pathlib.Path(__file__).resolve().parents[1] / "api/lib/runner.py"
 HEADER = """
@@ -52,6 +53,20 @@ class Runner(unittest.TestCase):
                 cwd=place, capture_output=True, text=True, timeout=300)
             self.assertEqual(done.returncode, code, done.stdout + done.stderr)
             return done.stdout, dict(line.split() for line in notes.read_text().splitlines())
+
+    def test_a_test_that_observes_constants_gets_their_defaults_in_a_fixture_of_its_own(self):
+        module = """
+            def setUpModule(): pass
+
+            class A(unittest.TestCase):
+                def test_1(self): note(os.environ["FS_CONSTANTS"])
+                @marks.observes("plans")
+                def test_2(self): note(os.environ["FS_CONSTANTS"])
+        """
+        with unittest.mock.patch.dict(os.environ, FS_CONSTANTS="7"):
+            _, processes = self.run_modules(one=module)
+        self.assertEqual(set(processes), {"7", "7,plans=default"})
+        self.assertEqual(len(set(processes.values())), 2)
 
     def test_independent_tests_run_at_the_same_time(self):
         output, _ = self.run_modules(one="""

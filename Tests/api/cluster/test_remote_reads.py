@@ -3,6 +3,7 @@
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+import marks
 import postgres
 from client import Database
 
@@ -60,6 +61,7 @@ class RemoteReads(unittest.TestCase):
                 self.check_reads(connection, [row for row in self.rows if row[0] % 50] + [(ROWS + 1, 7, 500)])
                 connection.execute("rollback")
 
+    @marks.observes("plans", "execution")
     def test_a_limit_keeps_a_scan_from_reading_ahead(self):
         def blocks(query):
             plan = connection.execute(f"explain (analyze, buffers, format json) {query}").fetchone()[0][0]["Plan"]

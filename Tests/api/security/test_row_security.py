@@ -188,6 +188,7 @@ class RowSecurity(unittest.TestCase):
                 self.sql.execute(statement)
             self.assertEqual((caught.exception.sqlstate, caught.exception.diag.message_detail), (state, None), statement)
 
+    @marks.observes("plans", "execution")
     def test_plans_use_indexes_and_show_no_counts_of_hidden_rows(self):
         self.table("planned", rows=300)
         self.admin.execute("analyze planned")

@@ -5,6 +5,7 @@ import unittest
 
 import psycopg
 
+import marks
 import postgres
 from client import Database
 
@@ -64,6 +65,7 @@ class Locales(CatalogCase):
         self.assertEqual(connection.execute("""select upper('é' collate "C.utf8"), upper('é' collate "default")""").fetchone(), ("É", "é"))
         self.assertIn("LOCALE = 'C';", postgres.run(cluster, "pg_dump", "--create", "--schema-only", "indexed"))
 
+    @marks.observes("plans")
     def test_a_database_that_sorts_by_a_language(self):
         ordered = "select array(select w from unnest(array['z', 'ä', 'B']) w order by w), upper('ß'), 'a'::name < 'B'"
         cases = {"": ("Bzä", "ß"), "locale 'en_US.UTF-8'": ("äBz", "ß"), "locale_provider icu icu_locale 'de'": ("äBz", "SS")}

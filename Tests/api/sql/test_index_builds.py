@@ -4,6 +4,7 @@ import concurrent.futures
 import random
 import unittest
 
+import marks
 import postgres
 from client import Database
 
@@ -33,6 +34,7 @@ class IndexBuilds(unittest.TestCase):
         self.assertIn(f"{table}_by_v", str(self.writer.execute("explain " + query).fetchall()))
         self.assertEqual(self.writer.execute(query).fetchall(), expected)
 
+    @marks.observes("plans")
     def test_a_row_that_changes_after_a_step_has_read_it_gets_only_its_new_entry(self):
         self.create("held")
         self.builder.execute("""create function gate(v integer) returns integer immutable language plpgsql set lock_timeout = 0 as $$
@@ -49,6 +51,7 @@ class IndexBuilds(unittest.TestCase):
         build.result()
         self.check_index("held", "gate(v)")
 
+    @marks.observes("plans")
     def test_writers_continue_during_a_build(self):
         choice = random.Random(1)
         for table, kind in ("plain", "index"), ("keyed", "unique index"):

@@ -51,6 +51,7 @@ class PagesRead(test_limits.NodeCase):
 
 @marks.full
 class TemporaryFiles(test_limits.NodeCase):
+    @marks.observes("plans", "execution")
     def test_entries_that_exceed_the_memory_are_spilled_or_sent_early(self):
         self.start(FILESTORED_CORES="1", FILESTORED_MEMORY="128MiB", FILESTORED_AUTO_ANALYZE="off")
         sql, rows = self.connect(), 6000

@@ -7,6 +7,7 @@ import unittest
 
 from psycopg import errors
 
+import marks
 import postgres
 from client import NODES, Database, retrying
 
@@ -127,6 +128,7 @@ class ManyGroups(unittest.TestCase):
         connection.execute("rollback")
         self.assertEqual(connection.execute("select count(*) from events where id = 70000").fetchone(), (0,))
 
+    @marks.observes("plans")
     def test_explain_shows_the_groups(self):
         everywhere = self.explain("select sum(score) from events where score > 5")
         self.assertEqual([everywhere.count(line) for line in ("Colocation Group: ", "Shard Aggregate: ", "Shard Filter: ")], [6, 6, 6])

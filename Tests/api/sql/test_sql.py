@@ -199,6 +199,7 @@ class Transactions(SQLCase):
         self.fails("40001", self.b.execute, "commit")
         self.assertEqual(self.rows(self.b, "select id from accounts"), [(2,)])
 
+    @marks.observes("plans")
     def test_serializable_notices_a_new_maximum(self):
         self.create_accounts()
         self.assertIn("min_max_by_index", str(self.rows(self.a, "explain (rules) select max(id) from accounts")))
@@ -247,6 +248,7 @@ class Transactions(SQLCase):
             duplicate.shutdown(socket.SHUT_RDWR)
         self.assertEqual(self.b.execute("update accounts set balance = 1").rowcount, 2)
 
+    @marks.observes("plans")
     def test_an_index_waits_for_writers_and_other_nodes_use_it(self):
         self.create_accounts()
         with self.a.transaction():

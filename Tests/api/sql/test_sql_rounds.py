@@ -14,6 +14,7 @@ import tempfile
 import time
 import unittest
 
+import marks
 import postgres
 from cluster import Cluster
 
@@ -67,6 +68,7 @@ def commands(node):
     return [cluster.metric(node, f"filestore_{kind}_applied_total") for kind in ("commands", "internal_commands")]
 
 
+@marks.observes("plans", "execution", "storage")
 class Commands(unittest.TestCase):
     def assert_one_command_each(self, *arguments):
         node = leader()
@@ -94,6 +96,7 @@ class Commands(unittest.TestCase):
             self.assert_one_command_each(f"--file={script.name}")
 
 
+@marks.observes("plans", "execution", "storage")
 class RoundTrips(unittest.TestCase):
     """A node also renews its lease on the catalog and its block of transaction IDs, each a few times a second."""
 
@@ -135,6 +138,7 @@ class RoundTrips(unittest.TestCase):
         self.assert_one_round_trip_each("insert into visits values (%(key)s::integer, %(key)s::integer, gen_random_uuid()::text)")
 
 
+@marks.observes("plans", "execution", "storage")
 class Reads(unittest.TestCase):
     def assert_no_request_to_the_oracle(self, query):
         requests = []

@@ -76,6 +76,7 @@ class Case(Searches, TransactionCase):
         fill(self.sql, table, range(1, rows + 1))
 
 
+@marks.observes("plans")
 class Indexes(Case):
     @classmethod
     def setUpClass(cls):
@@ -85,6 +86,7 @@ class Indexes(Case):
         cls.sql.execute(f"create index items_near on items {TAXICAB}; create index items_angle on items using hnsw (v vector_cosine_ops)")
         cls.sql.execute("analyze items")
 
+    @marks.observes("execution")
     def test_each_operator_class_finds_the_nearest_rows_without_reading_all(self):
         symbols = {"l2": "<->", "ip": "<#>", "cosine": "<=>", "l1": "<+>", "hamming": "<~>", "jaccard": "<%>"}
         classes = self.sql.execute("""select amname, opcname from pg_opclass join pg_am a on a.oid = opcmethod
@@ -143,6 +145,7 @@ class Indexes(Case):
         ties = f"select count(*) from (select from same order by v <=> '{QUERY}' fetch first 1 row with ties) nearest"
         self.assertEqual(self.sql.execute(ties).fetchall(), [(1_100,)])
 
+    @marks.observes("execution")
     def test_the_forms_of_a_search(self):
         self.sql.execute("create table kinds as select kind, kind % 4 = 0 as is_shown from generate_series(0, 99) kind")
         self.sql.execute("alter table kinds add primary key (kind); analyze kinds")
@@ -206,6 +209,7 @@ class Indexes(Case):
             self.assertNotIn("Order By", self.plan(self.sql, query))
             self.assertNotIn("items_", self.plan(self.sql, query).replace("items_pkey", ""))
 
+    @marks.observes("execution")
     def test_the_settings_change_the_effort(self):
         sql = self.connect()
         query = f"select id from items order by v <=> '{QUERY}' limit 5"
@@ -290,6 +294,7 @@ class Indexes(Case):
         self.assert_exact(sql, "owned")
         self.assert_exact(sql, "owned where 10 / (4 - kind) > 0", rest="limit 100", rows=24)
 
+    @marks.observes("execution")
     def test_partitioned_partial_temporary_and_keyless_tables(self):
         self.sql.execute(f"""
             create table tree {COLUMNS} partition by range (id); create index on tree {TAXICAB};
@@ -360,6 +365,7 @@ class Copies(Case):
         done = subprocess.run([FSCLUSTER, *map(str, arguments), "--directory", self.cluster.path], capture_output=True, text=True, timeout=300)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
+    @marks.observes("plans")
     def test_dumps_templates_and_backups_keep_the_index(self):
         self.sql.execute("create database original")
         with postgres.connect(self.cluster, dbname="original") as sql:
@@ -381,6 +387,7 @@ class Copies(Case):
                 sql.execute(f"insert into {table} values (0, 0, '{QUERY}')")
                 self.assert_exact(sql, table)
 
+    @marks.observes("plans")
     def test_split_tables_and_a_failover(self):
         self.create("spread", 1_500)
         for name in ("spread", "spread_near"):
@@ -402,6 +409,7 @@ class Copies(Case):
 
 @marks.full
 class Standby(Searches, test_standby.Case):
+    @marks.observes("plans")
     def test_the_standby_searches_the_index(self):
         self.passes(self.west, *self.link_options(self.east))
         with postgres.connect(self.east.cluster) as sql:

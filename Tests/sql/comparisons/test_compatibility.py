@@ -108,6 +108,7 @@ class Compatibility(unittest.TestCase):
         self.assertEqual(len(rules.compare(self.server, self.reference, seed=seeds.seed(0), count=600, reaches_all=False)), 0)
 
     @marks.full
+    @marks.observes("plans")
     def test_every_rule_of_the_optimizer(self):
         count = 40_000 if os.environ.get("FS_LONG") else 8_000
         self.assertEqual(len(rules.compare(self.server, self.reference, seed=seeds.seed(1), count=count)), 0)

@@ -10,6 +10,7 @@ import unittest
 
 import psycopg
 
+import marks
 import postgres
 import reference
 from client import Database
@@ -136,6 +137,7 @@ class HiddenRows(unittest.TestCase):
                 found.append([outcome(self.session, "fetch 1 from c"), outcome(self.session, "fetch all from c")])
         self.assertEqual(found, [[[(3,)], []]] * 2)
 
+    @marks.observes("plans")
     def test_which_conditions_choose_an_index(self):
         def uses_index(policy, condition):
             self.session.execute(f"set role {policy}; set app.tenant = 1")
@@ -172,6 +174,7 @@ class HiddenRows(unittest.TestCase):
                 with self.subTest(address=address.split()[0], table=table, query=query):
                     self.assertEqual((result.result(), notices - {"ant"}), ([], set()))
 
+    @marks.observes("plans", "execution")
     def test_explain_shows_no_work_for_the_hidden_rows_of_a_function(self):
         def explained(statement):
             return [line for line, in self.session.execute(f"explain (analyze, buffers, timing off, summary off) {statement}")]

@@ -4,6 +4,7 @@ import random
 import unittest
 
 import extension_forms as forms
+import marks
 import postgres
 import psycopg
 import reference
@@ -43,6 +44,7 @@ class PathsAndSets(unittest.TestCase):
             for _ in range(20):
                 self.compare(f"select {forms.fill(generator, form)}")
 
+    @marks.observes("plans")
     def test_indexes_find_the_rows_that_postgresql_finds_without_them(self):
         generator = random.Random(seeds.seed(2))
         self.ours.require("set enable_seqscan = off")
@@ -59,6 +61,7 @@ class PathsAndSets(unittest.TestCase):
                     self.assertTrue(any([self.compare(query) for query in queries]), "no condition has matched a row")
                     self.assertIn("searched", str(self.ours.require(f"explain {queries[0]}").rows))
 
+    @marks.observes("plans", "execution")
     def test_a_search_reads_only_the_rows_that_it_needs(self):
         self.ours.require("""
             create table reply (path ltree, tags int[]);

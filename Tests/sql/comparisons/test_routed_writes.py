@@ -129,6 +129,7 @@ class Scenarios:
                 with self.assertRaises(errors.InsufficientPrivilege), self.a.transaction():
                     self.a.execute(statement)
 
+    @marks.observes("plans")
     def test_explain_lists_the_remaining_partitions(self):
         cases = {"id = 5": ["low"], "id >= 10000": ["high"], "id in (1, 10001)": ["low", "high"], "id < 0 or id > 15000": ["high"],
                  "id is null": [], "n = 5": ["low", "high"]}

@@ -7,6 +7,7 @@ import struct
 import unittest
 from pathlib import Path
 
+import marks
 import postgres
 import psycopg
 from client import Database
@@ -59,6 +60,7 @@ class Settings(unittest.TestCase):
         self.assert_fails("22P06", r"select e'\''", client)
         self.assertEqual(self.row(r"select '\', e'表'", client), ("\\", "表"))
 
+    @marks.observes("plans")
     def test_the_switches_change_plans_but_not_results(self):
         self.admin.execute("""create table steered (id int primary key, a int, b int, tags int[]);
             insert into steered select n, n, n, array[n] from generate_series(1, 400) n;

@@ -301,6 +301,7 @@ class SystemColumns(Scenarios, unittest.TestCase):
                         self.assertFalse({row[0] for row in session.execute("select ctid from plain")} & set(stale))
                         self.assertEqual(session.execute("delete from plain where ctid = any (%s::tid[])", [stale]).rowcount, 0)
 
+    @marks.observes("plans")
     def test_finding_rows_by_ctid_scans_no_table(self):
         self.a.execute("insert into keyless select generate_series(1, 3000); insert into whole select generate_series(5, 3000); analyze")
         for table in "keyless", "whole":

@@ -5,6 +5,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
+import marks
 import postgres
 import psycopg
 import reference
@@ -84,6 +85,7 @@ class Catalog(unittest.TestCase):
         with self.subTest(query):
             self.assertNotRegex("\n".join(line for line, in connection.require("explain " + query).rows), LARGE_SCAN)
 
+    @marks.observes("plans")
     def test_psql_describes_one_relation_by_lookups(self):
         server = Connection(self.server)
         for name in ["owner", "public.pet", "pet_abs_owner_idx", "owner_id_seq", "owners"]:
@@ -93,6 +95,7 @@ class Catalog(unittest.TestCase):
             for query in queries:
                 self.assert_uses_lookups(server, query)
 
+    @marks.observes("plans")
     def test_joins_and_subqueries_use_lookups(self):
         server = Connection(self.server)
         queries = statements("--" + (SCRIPTS / "catalog-lookups.sql").read_text().split("\n--")[1])

@@ -3,6 +3,7 @@
 import random
 import unittest
 
+import marks
 import postgres
 import reference
 import seeds
@@ -52,6 +53,7 @@ class TextSearch(unittest.TestCase):
                 with self.subTest(query):
                     self.assertEqual(self.server.require(query).rows, expected.require(query).rows)
 
+    @marks.observes("plans")
     def test_an_index_follows_a_change_of_its_dictionary(self):
         self.server.require("""
             create text search dictionary words (template = simple, stopwords = english);
