@@ -41,6 +41,22 @@ struct WayBack {
     return found
   }
 
+  /// Throws if a stored value violates a NOT VALID check of its domain. An update that keeps such a value succeeds in FileStore, but
+  /// PostgreSQL's worker parses the whole row, and stops. This reads the tables only if there is such a check.
+  static func requireValidDomainValues(in source: MigratedDatabase) throws {
+    guard try source.has("pg_constraint WHERE contypid <> 0 AND NOT convalidated") else { return }
+    let hasUserType = "c.oid IN (SELECT attrelid FROM pg_attribute WHERE atttypid >= 16384)"
+    for table in try source.relations(where: "c.relkind = 'r' AND \(hasUserType)") {
+      do {
+        try source.query("SELECT count((t.*)::text::\(table)) FROM ONLY \(table) t")
+      } catch let error as PGError where error.code == "23514" {
+        throw CommandError.failed(
+          Pretty.printable("updates of old rows of \(table) could not be replicated back: \(error.message)"),
+          next: "Correct those rows, or drop the domain's constraint in PostgreSQL and pass --accept-schema-changes.")
+      }
+    }
+  }
+
   /// From version 16 on, a worker writes to each table as its owner, and fails if row security applies to that role. Returns whether
   /// there is such a table. The migration's user is exempt, or it could not have copied the table.
   static func policiesRejectOwners(in source: MigratedDatabase) throws -> Bool {

@@ -73,7 +73,19 @@ struct SuspendedConstraints {
   func restoreOnTables() throws { try restore(where: "NOT is_domain") }
 
   /// This waits for the cutover. PostgreSQL does not check a value that an update leaves as it is, but a subscriber does.
-  func restoreOnDomains() throws { try restore(where: "is_domain") }
+  ///
+  /// A check that `source` has dropped meanwhile is discarded. The operator could not drop it in the target, which did not have it.
+  func restoreOnDomains(like source: MigratedDatabase) throws {
+    guard try hasTable() else { return }
+    let names = try source.column("SELECT conname FROM pg_constraint WHERE contypid <> 0")
+    let clauses: [String] = names.map { " ADD CONSTRAINT \(PGQuoting.identifier($0)) " }
+    for row in try target.query("SELECT number, addition FROM \(Self.table) WHERE is_domain")
+    where !clauses.contains(where: { row[1].contains($0) }) {
+      Console.note(Pretty.printable("PostgreSQL no longer has this check, so it is left out: \(row[1])"))
+      try target.query("DELETE FROM \(Self.table) WHERE number = \(row[0])")
+    }
+    try restore(where: "is_domain")
+  }
 
   private func restore(where condition: String) throws {
     guard try hasTable() else { return }

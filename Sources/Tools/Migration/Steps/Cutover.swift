@@ -102,6 +102,7 @@ struct Cutover {
           "the money in \(table) could not be replicated back: PostgreSQL's lc_monetary does not read $1.00"),
         next: "\(WayBack.moneyRemedy). Then run this command again with --accept-schema-changes.")
     }
+    try WayBack.requireValidDomainValues(in: source)
     try migration.backward.tables.publish()
     try migration.backward.subscription.create(
       connectionLiteral: migration.target.connectionLiteral(overriddenBy: migration.options.targetForSource))
@@ -128,7 +129,7 @@ struct Cutover {
         try fence.requireComplete()
         try sequences.copy()
         try migration.forward.drain()
-        try SuspendedConstraints(target: migration.target).restoreOnDomains()
+        try SuspendedConstraints(target: migration.target).restoreOnDomains(like: source)
         if replicatesBack { try migration.backward.slot.create() }
       }
     } catch {
