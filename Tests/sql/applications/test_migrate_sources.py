@@ -236,6 +236,16 @@ class Predictions(Source):
         self.assertEqual(self.target("select convalidated, obj_description(oid, 'pg_constraint') from pg_constraint where conrelid = 't'::regclass"
                                      " and contype = 'c'"), [(False, "since May")])
 
+    def test_values_that_precede_a_check_of_their_domain_prevent_the_way_back(self):
+        self.create("outdated", """
+            create domain amount int; create table t (id int primary key, n int, a amount[]); insert into t values (1, 1, '{-1}');
+            alter domain amount add constraint positive check (value >= 0) not valid""")
+        self.step("start")
+        self.assertIn('old rows of "public"."t" could not be replicated back', self.step("cutover", "--replicate-back", codes=(1,)))
+        self.source("alter domain amount drop constraint positive")
+        self.assertIn("no longer has this check", self.step("cutover", "--accept-schema-changes"))
+        self.target("insert into t values (2, 1, '{-1}')")
+
     def test_check_finds_the_rows_that_would_stop_the_copy(self):
         self.create("rejected", """
             create table long_key (t text primary key); insert into long_key values (repeat('a', 5000));

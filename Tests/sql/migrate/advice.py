@@ -83,8 +83,8 @@ def copy_again(scenario, tables):
 # -- steps out of order
 
 
-@error(r"names only tables that are left out|the source is not being migrated|the source has new or changed tables|tables are copied\n|the subscription is (missing|disabled)\n"
-       r"|`start` has not finished leaving out")
+@error(r"names only tables that are left out|the source is not being migrated|the source has new or changed tables|tables are copied\n"
+       r"|the subscription is (missing|disabled)\n|`start` has not finished leaving out")
 def start_is_needed(scenario, command, match):
     run_next(scenario, "start")
 
@@ -93,8 +93,6 @@ def start_is_needed(scenario, command, match):
        r"|unless `abort --keep filestore` has ended")
 def step_does_not_fit_the_phase(scenario, command, match):
     if scenario.record_phase() in ("draining", "switched"):
-        run_next(scenario, "cutover")
-    elif scenario.record_phase() == "complete" and scenario.application.home is scenario.source:
         run_next(scenario, "cutover")
 
 
@@ -142,7 +140,8 @@ def source_has_problems(scenario, command, match):
         if "It is not empty in FileStore" in text and Cause.ABORT in scenario.causes:
             return run_next(scenario, "abort")
         if "Use plain ENABLE TRIGGER" in text:
-            for trigger in scenario.source.column(f"select tgname from pg_trigger where tgrelid = '{name}'::regclass and tgenabled in ('A', 'R') and tgname ~ '^g'"):
+            query = f"select tgname from pg_trigger where tgrelid = '{name}'::regclass and tgenabled in ('A', 'R') and tgname ~ '^g'"
+            for trigger in scenario.source.column(query):
                 scenario.schema.resolve(f"alter table {name} enable trigger {trigger}")
         elif "[0A000]" in text and kind == "FK CONSTRAINT":
             scenario.schema.resolve("alter table {} drop constraint {}".format(*name.split()))
@@ -156,6 +155,12 @@ def source_has_problems(scenario, command, match):
 @error(r"would still accept writes", Cause.CONCURRENT_CHANGE)
 def fence_was_disabled(scenario, command, match):
     pass
+
+
+@error(r'could not be replicated back: .*value for domain (\S+) violates check constraint "(\w+)"')
+def old_value_violates_its_domain(scenario, command, match):
+    scenario.schema.resolve(f"alter domain {match[1]} drop constraint {match[2]}")
+    scenario.causes.add(Cause.SCHEMA_CHANGE)
 
 
 @error(r"could not be replicated back")

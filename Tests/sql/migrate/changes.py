@@ -22,6 +22,13 @@ UNUSABLE = re.compile(r"^create unique index .*on (only )?(\w+\.)?m\d|^create co
 UNUSABLE_AFTER_CUTOVER = re.compile(r"add column .*(serial|identity|nextval)|^create table .* as select|trigger (user|filestore)|(always|replica) trigger")
 
 
+def add_unvalidated_check(choose):
+    """A migration treats these specially, and the other operations seldom make one for a domain that is in use."""
+    used = {column.type for table in choose.catalog.of_kind("r") for column in table.columns}
+    domain = choose.pick(one for one in choose.catalog.types.values() if one.kind == "d" and one.name in used)
+    return f"alter domain {domain.name} add {objects.domain_check(choose, domain.base)} not valid"
+
+
 class Schema:
     """`changes` lists the statements that have succeeded in PostgreSQL, and `copied` counts those that FileStore has too."""
 
@@ -70,6 +77,8 @@ class Schema:
                 self._add(lambda: writes.insert)
         for _ in range(self._random.randint(4, 14)):
             self._add(lambda: self._draw(choose.one(Purpose.BUILD, Purpose.BUILD, Purpose.CHANGE)))
+        if choose.chance(0.3, "domains"):
+            self._add(lambda: add_unvalidated_check)
         if choose.chance(0.2):
             self._add(lambda: constraints.set_replica_identity)
 
@@ -147,7 +156,8 @@ class Schema:
                 self.let_filestore_catch_up()
             result = self._target.run(statement)
             self._note(f"-- in FileStore{' after its backlog' * waits}: {statement}{f' -- {result.state} {result.message}' * bool(result.state)}")
-            if result.state:
+            # FileStore gets the unvalidated checks of domains only at the cutover.
+            if result.state and not (result.state == "42704" and re.match(r"alter domain \S+ drop constraint", statement)):
                 return result
             self.copied += 1
         return None

@@ -19,7 +19,8 @@ QUERIES = {
     "memberships": "select member::regrole || ' ' || roleid::regrole from pg_auth_members where member::regrole::text ~ '^u\\d'",
     "owners of sequences": """
         select objid::regclass, refobjid::regclass, attname from pg_depend join pg_attribute on attrelid = refobjid and attnum = refobjsubid
-        where classid = 'pg_class'::regclass and deptype in ('a', 'i') and objid in (select oid from pg_class where relkind = 'S' and relnamespace in ({spaces}))""",
+        where classid = 'pg_class'::regclass and deptype in ('a', 'i')
+          and objid in (select oid from pg_class where relkind = 'S' and relnamespace in ({spaces}))""",
 }
 # A dump has no dropped columns, publishing changes replica identities, and a step refreshes materialized views at a time of its own.
 # Queries of their own compare the last three.
@@ -83,8 +84,8 @@ def comparable_rows(result):
 
 
 def normalized(value):
-    """Removes what the servers print differently: default privileges, parentheses, casts and qualifiers within expressions."""
-    if value is None or DEFAULT_PRIVILEGES.fullmatch(value):
+    """Removes what the servers print differently: default privileges, a default of null, and parentheses, casts and qualifiers."""
+    if value is None or DEFAULT_PRIVILEGES.fullmatch(value) or value.startswith("NULL::"):
         return None
     return re.sub(r"::(character varying|[\w.]+)(\[])?|\b[tvm]\d+(_\d+)?\.|[()]", "", value) if "(" in value else value
 
@@ -126,7 +127,8 @@ def check_removed(database, statements, keeps_fence):
     """Checks that nothing is left of the migration. `statements` are those that have made the schema."""
     queries = ["select slot_name::text from pg_replication_slots", "select pubname::text from pg_publication", "select subname::text from pg_subscription"]
     if not keeps_fence:
-        queries += ["select nspname::text from pg_namespace where nspname ~ '^filestore_migration'", "select tgname::text from pg_trigger where tgname ~ '^filestore'"]
+        queries += ["select nspname::text from pg_namespace where nspname ~ '^filestore_migration'",
+                    "select tgname::text from pg_trigger where tgname ~ '^filestore'"]
     if not any("replica identity full" in statement for statement in statements):
         queries.append("select 'the replica identity of ' || relname from pg_class where relreplident = 'f'")
     if left := database.column(" union all ".join(queries)):

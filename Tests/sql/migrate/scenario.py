@@ -20,7 +20,8 @@ STEPS_MAX = 80
 # A step is held only at statements that change or wait for something.
 NOTABLE = re.compile(r"(?!SELECT|SET|SHOW|SAVEPOINT|RELEASE|ROLLBACK|WITH|\s*$)|SELECT (pg_\w+_(slot|message)|pg_advisory|setval)")
 # The usual number of such statements in each step.
-LENGTHS = {"check": 40, "start": 24, "start again": 12, "status": 1, "verify": 15, "cutover": 70, "abort": 12, "abort --keep filestore": 10, "abort --keep postgresql": 65}
+LENGTHS = {"check": 40, "start": 24, "start again": 12, "status": 1, "verify": 15, "cutover": 70, "abort": 12,
+           "abort --keep filestore": 10, "abort --keep postgresql": 65}
 # The changes that can give existing rows other values, or can lead a table's rows to another table.
 REWRITING = re.compile(r"(add|drop) column| type |rename|set schema|^drop |attribute|drop expression|^create table")
 
@@ -269,7 +270,9 @@ class Scenario:
         has_hung = command.process.poll() is None
         command.process.kill()
         collector.join()
-        self.note("".join(f"    {line}\n" for line in command.output.splitlines() if not line.startswith(("equal", "note "))) + f"    exit {command.process.returncode}")
+        for line in [*command.output.splitlines(), f"exit {command.process.returncode}"]:
+            if not line.startswith(("equal", "note ")):
+                self.note(f"    {line}")
         if has_hung:
             raise Failure(f"{command.words[0]} hangs", self.servers.subscriber_error())
 
@@ -304,7 +307,7 @@ class Scenario:
 
     def _succeed(self, words):
         # These steps say that all is well.
-        if words[0] in ("status", "cutover") and not self._commands and self.record_phase() in ("following", "complete"):
+        if words[0] in ("status", "cutover") and not self._commands:
             with self.application.paused():
                 oracle.check_writable(self.application.home, True)
         if words[0] == "start" and self.stage is Stage.NEW:
@@ -350,7 +353,8 @@ class Scenario:
                 self.schema.repeat_pending(waits=False)
             oracle.check_ledger(self.application, new)
             oracle.check_writable(old, False)
-            self.counts["definitions that a dump changes"] += oracle.check_definitions(self.source, self.target, lambda: self.servers.restored(self.name))
+            if oracle.check_definitions(self.source, self.target, lambda: self.servers.restored(self.name)):
+                self.counts["definitions that a dump changes"] += 1
             if new is self.target:
                 self._is_skipped = application.SKIPPABLE in self._record()
                 oracle.check_selection(old, new, self._is_skipped)
