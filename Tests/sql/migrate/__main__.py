@@ -71,6 +71,10 @@ class Search:
             failure = error
         except Exception as error:
             failure = Failure(f"{type(error).__name__} in the test", traceback.format_exc())
+        # The signal may have ended the run's processes too.
+        if failure and self.is_stopping:
+            print(f"stopped seed {seed}: {failure.kind}", flush=True)
+            return False
         with self._lock:
             self._runs[nodes_of(seed)] += 1
             self._counts += scenario.counts

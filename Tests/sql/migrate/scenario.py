@@ -104,6 +104,7 @@ class Scenario:
         self._has_unseen_changes = False
         self._is_skipped = False
         self._restarted = set()
+        self._elections = None
         self._errors = collections.Counter()
 
     def note(self, text):
@@ -226,6 +227,7 @@ class Scenario:
             self.has_way_back = False
         if self.record_phase() in ("following", "draining") or "postgresql" in words and self.record_phase() == "complete":
             self._restarted.clear()
+            self._elections = self.servers.elections() if "postgresql" in words else None
         self.note(f"$ fscluster migrate {' '.join(words + options)}    # at {time.monotonic() - self._start_time:.1f} s")
         self._commands.append(command)
         command.process = self.migration.spawn(step, *self.servers.direct_options(step), *words[1:], *options)
@@ -358,8 +360,9 @@ class Scenario:
             if new is self.target:
                 self._is_skipped = application.SKIPPABLE in self._record()
                 oracle.check_selection(old, new, self._is_skipped)
-            # A restart can advance a server's sequences. If a table has stayed in PostgreSQL, the way back sets none of them back.
-            may_be_ahead = old.side in self._restarted or new is self.source and self._is_skipped
+            # A restart or an election can advance sequences. If a table has stayed in PostgreSQL, the way back sets none of them back.
+            may_be_ahead = old.side in self._restarted or new is self.source and (self._is_skipped or self._elections != self.servers.elections())
+            self.counts["moves without a comparison of sequences"] += may_be_ahead
             oracle.check_contents(old, new, compares_sequences=not may_be_ahead)
             self.application.home = new
         self.schema.copied = len(self.schema.changes)

@@ -188,6 +188,12 @@ class Servers(contextlib.ExitStack):
             if process.poll() is not None or self.cluster.contained_traps(node):
                 raise Failure("a node has trapped", "".join(self.cluster.contained_traps(node)) or self.cluster.log_end(node))
 
+    def elections(self):
+        """Returns a value that changes whenever a shard gets another leader, as it can on a busy machine."""
+        if len(self.nodes) == 1:
+            return None
+        return {(shard, replica["term"]) for replicas in self.cluster.replicas(1).values() for shard, replica in replicas.items()}
+
     def damage(self):
         """Returns the problems that `fscluster check` finds."""
         command = [FSCLUSTER, "check", "--json", "--directory", self.cluster.path]
