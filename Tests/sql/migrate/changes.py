@@ -20,6 +20,14 @@ FEATURES = (
 UNUSABLE = re.compile(r"^create unique index .*on (only )?(\w+\.)?m\d|^create constraint trigger .*tf\d")
 # After the cutover, these would fill a column differently in each database, or open PostgreSQL's tables.
 UNUSABLE_AFTER_CUTOVER = re.compile(r"add column .*(serial|identity|nextval)|^create table .* as select|trigger (user|filestore)|(always|replica) trigger")
+# PostgreSQL 15 can overlook rows of the default partition when it attaches a table whose columns have other numbers.
+DELETE_MISPLACED_ROWS = """
+    do $$ declare statement text; begin
+      for statement in select format('delete from %s where not (%s)', partdefid::regclass, pg_get_partition_constraintdef(partdefid))
+                       from pg_partitioned_table where partdefid <> 0 and pg_get_partition_constraintdef(partdefid) is not null loop
+        execute statement;
+      end loop;
+    end $$"""
 
 
 def add_unvalidated_check(choose):
@@ -128,7 +136,8 @@ class Schema:
 
     def _run_in_source(self, statement):
         # A step that is being held may have locks.
-        return not self._source.run(f"set local lock_timeout = '300ms'; {statement}").state
+        repair = f"; {DELETE_MISPLACED_ROWS}" if " attach partition " in statement and statement.startswith("alter table") else ""
+        return not self._source.run(f"set local lock_timeout = '300ms'; {statement}{repair}").state
 
     def _run_in_both(self, statement, ending="commit"):
         if UNUSABLE_AFTER_CUTOVER.search(statement):
