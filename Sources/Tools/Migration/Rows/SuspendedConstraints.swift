@@ -77,10 +77,16 @@ struct SuspendedConstraints {
   /// A check that `source` has dropped meanwhile is discarded. The operator could not drop it in the target, which did not have it.
   func restoreOnDomains(like source: MigratedDatabase) throws {
     guard try hasTable() else { return }
-    let names = try source.column("SELECT conname FROM pg_constraint WHERE contypid <> 0")
-    let clauses: [String] = names.map { " ADD CONSTRAINT \(PGQuoting.identifier($0)) " }
-    for row in try target.query("SELECT number, addition FROM \(Self.table) WHERE is_domain")
-    where !clauses.contains(where: { row[1].contains($0) }) {
+    let checks = "SELECT conname FROM pg_constraint WHERE contypid <> 0"
+    func clauses(_ names: [String]) -> [String] { names.map { " ADD CONSTRAINT \(PGQuoting.identifier($0)) " } }
+    let rows = try target.query("SELECT number, addition FROM \(Self.table) WHERE is_domain")
+    let wanted = try clauses(source.column(checks))
+    let known: [String] = try clauses(target.column(checks)) + rows.map { $0[1] }
+    // A check with an unknown name may be one of these, so none is discarded then.
+    let mayBeRenamed = try clauses(source.column(checks + " AND NOT convalidated")).contains { clause in
+      !known.contains { $0.contains(clause) }
+    }
+    for row in rows where !mayBeRenamed && !wanted.contains(where: { row[1].contains($0) }) {
       Console.note(Pretty.printable("PostgreSQL no longer has this check, so it is left out: \(row[1])"))
       try target.query("DELETE FROM \(Self.table) WHERE number = \(row[0])")
     }
