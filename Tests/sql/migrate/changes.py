@@ -16,10 +16,14 @@ FEATURES = (
     "rich types", "partitions", "inheritance", "foreign keys", "unique", "exclusion", "checks", "deferral", "indexes", "generated", "sequences",
     "domains", "enums", "composites", "views", "materialized views", "triggers", "routines", "policies", "roles", "schemas", "truncate", "copy",
     "merge", "upserts", "maintenance", "column types", "renames", "drops")
-# The writes would make a refresh fail at such an index, and a deferred trigger that writes can call itself for ever.
-UNUSABLE = re.compile(r"^create unique index .*on (only )?(\w+\.)?m\d|^create constraint trigger .*tf\d")
+UNUSABLE = re.compile("|".join([
+    r"^create unique index .*on (only )?(\w+\.)?m\d",  # The writes would make a refresh fail.
+    r"^create constraint trigger .*tf\d",  # It could call itself for ever.
+    r"disable trigger all",  # The writes would leave orphans.
+    r"^alter domain \S+ (rename|validate) constraint",  # FileStore may not have it yet (Docs/SQL/Migrating.md).
+]))
 # After the cutover, these would fill a column differently in each database, or open PostgreSQL's tables.
-UNUSABLE_AFTER_CUTOVER = re.compile(r"add column .*(serial|identity|nextval)|^create table .* as select|trigger (user|filestore)|(always|replica) trigger")
+UNUSABLE_AFTER_CUTOVER = re.compile(r"add column .*(serial|identity|nextval)|^create table .* as select|trigger (user|all)|(always|replica) trigger")
 # PostgreSQL 15 can overlook rows of the default partition when it attaches a table whose columns have other numbers.
 DELETE_MISPLACED_ROWS = """
     do $$ declare statement text; begin

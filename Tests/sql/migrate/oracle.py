@@ -9,13 +9,14 @@ from . import Failure
 from .application import LEDGERS, SKIPPABLE
 
 QUERIES = {
-    **{part: query for part, query in state.CATALOG_QUERIES.items() if part != "publications"},
+    **{part: query.replace("relreplident", "''") for part, query in state.CATALOG_QUERIES.items() if part != "publications"},
     "options": "select oid::regclass, unnest(reloptions) from pg_class where relnamespace in ({spaces})",
     # LIKE INCLUDING IDENTITY gives a sequence another type in PostgreSQL 15.
     "types of sequences": """
         select seqrelid::regclass, seqtypid::regtype from pg_sequence
         where seqrelid not in (select objid from pg_depend where classid = 'pg_class'::regclass and deptype = 'i')""",
     "schemas": "select nspname, nspowner::regrole, has_schema_privilege('u1', oid, 'usage') from pg_namespace where oid in ({spaces})",
+    "roles": "select rolname, rolinherit, rolbypassrls from pg_roles where rolname ~ '^u\\d'",
     "memberships": "select member::regrole || ' ' || roleid::regrole from pg_auth_members where member::regrole::text ~ '^u\\d'",
     "owners of sequences": """
         select objid::regclass, refobjid::regclass, attname from pg_depend join pg_attribute on attrelid = refobjid and attnum = refobjsubid
@@ -24,7 +25,7 @@ QUERIES = {
 }
 # A dump has no dropped columns, publishing changes replica identities, and a step refreshes materialized views at a time of its own.
 # Queries of their own compare the last three.
-IGNORED_PROPERTIES = {"attnum", "stxkeys", "relreplident", "indisreplident", "relispopulated", "last_value", "reloptions", "data_type"}
+IGNORED_PROPERTIES = {"attnum", "stxkeys", "indisreplident", "relispopulated", "last_value", "reloptions", "data_type"}
 DEFAULT_PRIVILEGES = re.compile(r"\{(\w+)=(arwdDxt|rwU)/\1\}|\{=([XU])/(\w+),\4=\3/\4\}")
 
 

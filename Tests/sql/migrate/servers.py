@@ -159,7 +159,7 @@ class Servers(contextlib.ExitStack):
     def drop_source(self, name):
         with self.source.connect() as connection:
             connection.execute(f"drop database {name} with (force)")
-            connection.execute("revoke u1 from u2; drop role if exists keeper")
+            connection.execute("revoke u1 from u2; alter role u1 nobypassrls; alter role u2 inherit nobypassrls; drop role if exists keeper")
 
     # -- interruptions
 
