@@ -1,6 +1,7 @@
 """Runs the scripts of features through events, and compares the outcomes with Docs/Operating/Features-and-events.md."""
 
 import argparse
+import fnmatch
 import signal
 import sys
 import time
@@ -14,7 +15,7 @@ from .trial import Trial
 def run_event(name, features, pairs, is_verbose):
     """Prints the pairs that contradict the documents, and a summary. Returns whether there are none."""
     began = time.monotonic()
-    trial = Trial([(script, feature) for script, feature in features if EVENTS[name].applies_to_typed or not feature.endswith("/typed")])
+    trial = Trial([(script, feature) for script, feature in features if not any(fnmatch.fnmatch(feature, one) for one in EVENTS[name].omitted)])
     is_complete = False
     try:
         with trial:

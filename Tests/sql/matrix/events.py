@@ -14,10 +14,12 @@ from client import NODES, retrying
 from cluster import encode
 
 from . import catalog
-from .limits import DIFFERENCE
+from .limits import ERROR
 from .site import SECONDS_MAX, Failure
 
 EVENTS = {}
+# pg_dump refuses a database that reports a later version than its own.
+PG_DUMP = 'PGOPTIONS="-c filestore.postgres_version=15" pg_dump --dbname "$SOURCE"'
 
 
 class Event:
@@ -28,8 +30,8 @@ class Event:
 
     # Environment variables of the nodes.
     settings = {}
-    # Whether the event can happen to tables in the typed format.
-    applies_to_typed = True
+    # Patterns for the features to which the event cannot happen.
+    omitted = ()
 
     def __init_subclass__(cls, name=None):
         if name:
@@ -277,12 +279,12 @@ def hash_partitions(table, schema="public"):
 class Partitions(Event, name="partitions"):
     """Changes the scripts, so that each table whose first column is `id` is partitioned by it."""
 
-    applies_to_typed = False
+    omitted = ("*/typed",)
     # The list of columns, with up to three further levels of parentheses.
     DEFINITION = re.compile(r"(create table (\w+) \(id (?:[^()]|\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\))*\))( with .*)?")
 
     def partitioned(self, step):
-        if "source" in step.options or not (match := self.DEFINITION.fullmatch(step.text)):
+        if not (match := self.DEFINITION.fullmatch(step.text)):
             return step
         text = f"set local filestore.shard_by = 'partition'; {match[1]} partition by hash (id){match[3] or ''}; {hash_partitions(match[2])}"
         return dataclasses.replace(step, text=text)
@@ -294,8 +296,7 @@ class Partitions(Event, name="partitions"):
 
     def after_set_up(self):
         def require_partitions(feature):
-            if not catalog.relations(feature, "p"):
-                raise Failure(DIFFERENCE, "The feature's tables are partitioned")
+            assert catalog.relations(feature, "p"), f"{feature.name} has no table that this event can partition"
 
         self.trial.each(require_partitions)
 
@@ -324,13 +325,14 @@ class Attach(Event, name="attach"):
 class Conversion(Event, name="conversion"):
     """Replaces the main table by a partitioned one, as step 3 of Docs/Operating/Scale-out.md does."""
 
-    applies_to_typed = False
+    omitted = ("*/typed", "partitioning")
     # The guide says to create these again. They are taken from a dump.
-    CREATED_AGAIN = " (ACL|FK CONSTRAINT|MATERIALIZED VIEW|POLICY|ROW SECURITY|TRIGGER|VIEW) "
+    CREATED_AGAIN = " (ACL|FK CONSTRAINT|INDEX|MATERIALIZED VIEW|POLICY|ROW SECURITY|TRIGGER|VIEW) "
 
     def convert(self, feature):
         session, table = feature.session(), feature.main_table
-        self.site.shell(f'pg_dump --schema-only --format custom --file {feature.database}.dump "$SOURCE"', SOURCE=self.site.connection_string(feature.database))
+        self.site.shell(f'{PG_DUMP} --schema-only --format custom --file {feature.database}.dump', SOURCE=self.site.connection_string(feature.database))
+        incoming_keys = session.rows(f"select conrelid::regclass, conname from pg_constraint where confrelid = '{table}'::regclass")
         columns = session.rows(f"""
             select attname, attidentity, pg_get_serial_sequence('{table}', attname) from pg_attribute
             where attrelid = '{table}'::regclass and attnum > 0 and not attisdropped and attgenerated = ''""")
@@ -344,12 +346,17 @@ class Conversion(Event, name="conversion"):
             f"insert into parts.{table} ({names}) overriding system value select {names} from {table}",
             *(f"select setval(pg_get_serial_sequence('parts.{table}', '{name}'), nextval('{sequence}'), false)" for name, identity, sequence in columns if identity),
             *(f"alter sequence {sequence} owned by none" for _, sequence in serials),
-            f"drop table {table} cascade", f"alter table parts.{table} set schema public",
+            *(f"drop {KINDS[kind]} if exists {view} cascade" for kind in "vm" for view in catalog.relations(feature, kind)),
+            *(f"alter table {other} drop constraint {key}" for other, key in incoming_keys),
+            f"drop table {table}", f"alter table parts.{table} set schema public",
             *(f"alter sequence {sequence} owned by {table}.{name}" for name, sequence in serials)]))
         dump = self.site.shell(f"""
             pg_restore --list {feature.database}.dump | {{ grep -E '{self.CREATED_AGAIN}' || true; }} > {feature.database}.list
             pg_restore --use-list {feature.database}.list --file - {feature.database}.dump""")
         for statement in re.findall(r"^(?:CREATE|ALTER|GRANT|REVOKE) .*?;$", dump, re.M | re.S):
+            # LIKE has copied the table's own indexes.
+            if f" ON public.{table} USING " in statement and "INDEX" in statement:
+                continue
             try:
                 session.rows(statement.replace("ALTER TABLE ONLY", "ALTER TABLE").replace("WITH NO DATA", ""))
             except Failure as failure:
@@ -368,7 +375,7 @@ class Conversion(Event, name="conversion"):
 def dump_and_load(source, target, database, options=""):
     create = "" if database == "filestore" else "--create"
     source.shell(
-        f'pg_dump {create} {options} "$SOURCE" | psql --no-psqlrc --quiet --set ON_ERROR_STOP=1 --set VERBOSITY=verbose "$TARGET" > /dev/null',
+        f'{PG_DUMP} {create} {options} | psql --no-psqlrc --quiet --set ON_ERROR_STOP=1 --set VERBOSITY=verbose "$TARGET" > /dev/null',
         SOURCE=source.connection_string(database), TARGET=target.connection_string("filestore"))
 
 
@@ -384,7 +391,7 @@ class Dump(Event, name="dump"):
 class Template(Event, name="template"):
     """The scripts continue in a copy of their database, and the original is dropped."""
 
-    applies_to_typed = False
+    omitted = ("*/typed",)
 
     def copy(self, feature):
         feature.close()
@@ -505,7 +512,7 @@ class Subscriber(Event, name="subscriber"):
         """Waits for a condition on a session of the subscriber. Raises `Failure` if the subscription stops."""
         def has_ended():
             if stopped := session.column(f"select error from fs_subscription_status where name = 'follow_{database}' and state = 'stopped'"):
-                raise Failure("error", stopped[0], "the subscription has stopped")
+                raise Failure(ERROR, stopped[0], "the subscription has stopped")
             return condition(session)
 
         with contextlib.closing(self.target.connect(database)) as session:

@@ -117,5 +117,7 @@ class Trial(contextlib.ExitStack):
             action()
             self.each(lambda feature: feature.run(phase))
         event.finish()
-        problems = self.site.check()
+        # A migration advances its sequences only in its last step.
+        unfinished = {feature.database for feature in self.features if feature.outcome}
+        problems = [one for one in self.site.check() if one["kind"] != "sequence" or one["database"] not in unfinished]
         assert not problems, "fscluster check has found damage:\n" + "\n".join(json.dumps(problem)[:1000] for problem in problems)
