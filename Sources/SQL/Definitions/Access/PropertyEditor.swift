@@ -118,6 +118,10 @@ struct PropertyEditor {
     if options.connectionLimit ?? -1 >= 0 { try session.require(.third, for: "CONNECTION LIMIT of a database") }
   }
 
+  func setConnectionLimit(_ limit: Int, of database: DatabaseDescriptor) throws {
+    try update(database, isRestrictive: true) { $0.connectionLimit = limit }
+  }
+
   func comment(onDatabase name: String, _ text: String?) throws {
     try update(ownedDatabase(name), isRestrictive: false) { $0.comment = text }
   }

@@ -21,8 +21,10 @@ final class BackedUpCatalog {
   /// By table. Never iterated.
   private(set) var statistics: [OID: TableStatistics] = [:]
   private(set) var lists: [(key: String, value: AccessList)] = []
-  /// The database's own number of replicas.
-  private(set) var replicas: UInt32?
+  /// The properties of the database, such as its own number of replicas.
+  private(set) var properties: DatabaseProperties?
+  /// The names of the database's publications, which are not restored.
+  private(set) var publications: [String] = []
   /// The values of ALTER DATABASE … SET, such as `filestore.shard_by`.
   private(set) var defaults: SessionDefaults?
   /// The schema that is restored, or that has the restored table.
@@ -62,7 +64,7 @@ final class BackedUpCatalog {
     switch parts.first {
     case "allocator": allocator = try Allocator(json: value)
     case "counter": if let id = parts.last.flatMap({ OID($0) }) { counters[id] = value }
-    case "properties": replicas = try AccessPolicy.Entry(json: value).database?.replicas?.count
+    case "properties": properties = try AccessPolicy.Entry(json: value).database
     case "defaults": defaults = try AccessPolicy.Entry(json: value).defaults
     case "acl": if let list = try AccessPolicy.Entry(json: value).list { lists.append((key, list)) }
     case "implicit":
@@ -73,6 +75,7 @@ final class BackedUpCatalog {
       let entry = try CatalogEntry(json: value)
       if key == "database", case .database(let own) = entry { database = own }
       if case .schema(let schema) = entry { schemas.append(schema) }
+      if case .publication(let publication) = entry { publications.append(publication.name) }
       if case .statistics(let known) = entry { statistics[known.table] = known }
       if let object = entry.restorable { objects[object.oid] = object }
     }

@@ -254,8 +254,11 @@ struct ObjectRestore {
       for case .table(let table) in restored.entries {
         session.transaction.changes.expiry.noteDefinition(of: table, in: database)
       }
-      if let count = backup.replicas {
+      if let count = backup.properties?.replicas?.count {
         try ReplicaChoiceEditor(session.access, session.transaction, for: database).setCount(count)
+      }
+      if let limit = backup.properties?.connectionLimit {
+        try PropertyEditor(session).setConnectionLimit(limit, of: database)
       }
       try roles.restoreDefaults(of: backup, in: database)
     } else {

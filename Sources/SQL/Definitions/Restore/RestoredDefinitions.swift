@@ -70,6 +70,9 @@ final class RestoredDefinitions {
       warnings.append(
         "\(backup.describe(child)) inherited from \(backup.describe(parent)), and only one of them was restored")
     }
+    if destination.name.schema == nil {
+      warnings += backup.publications.map { "publication \($0) was not restored" }
+    }
   }
 
   /// A superuser takes the place of a missing owner. Expiry would run that role's code with the superuser's rights, before anybody
