@@ -491,16 +491,19 @@ class FromPreviousRelease(RestoreCase):
 
 @marks.full
 class Replicas(RestoreCase):
-    def test_restores_keep_the_numbers_of_replicas(self):
+    def test_restores_keep_the_numbers_of_replicas_and_of_connections(self):
         # Maintenance then surveys the target before the restore, and not again for minutes.
         self.in_target("create role early")
         self.new_database("counted", """
             alter database counted replicas 2;
+            alter database counted connection limit 7;
+            create publication everything for all tables;
             create table plain (k int primary key);
             create table changed (k int primary key) with (partition = hash, shards = 2);
             alter table changed set (replicas = 1)""").close()
         self.fscluster(*self.creating())
-        self.restore("--database counted --as recounted")
+        self.assertIn("publication everything was not restored", self.restore("--database counted --as recounted"))
+        self.assertEqual(self.connect().execute("select datconnlimit from pg_database where datname = 'recounted'").fetchall(), [(7,)])
 
         def counts(name):
             return [len(shard["replicas"] or ()) for shard in self.database.shards(f"recounted.public.{name}")]

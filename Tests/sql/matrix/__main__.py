@@ -15,11 +15,13 @@ from .trial import Trial
 def run_event(name, features, pairs, is_verbose):
     """Prints the pairs that contradict the documents, and a summary. Returns whether there are none."""
     began = time.monotonic()
-    trial = Trial([(script, feature) for script, feature in features if not any(fnmatch.fnmatch(feature, one) for one in EVENTS[name].omitted)])
+    events = [EVENTS[part] for part in name.split("+")]
+    omitted = [pattern for event in events for pattern in event.omitted]
+    trial = Trial([(script, feature) for script, feature in features if not any(fnmatch.fnmatch(feature, pattern) for pattern in omitted)])
     is_complete = False
     try:
         with trial:
-            trial.run(EVENTS[name](trial))
+            trial.run([event(trial) for event in events])
         is_complete = True
     except Exception:
         print(f"FAILED {name}:\n{traceback.format_exc()}")
@@ -39,12 +41,12 @@ def run_event(name, features, pairs, is_verbose):
 def main():
     features = [(script, feature) for script in scripts.read_all() for feature in script.features]
     parser = argparse.ArgumentParser(prog="Tests/sql/matrix/run", description=__doc__)
-    parser.add_argument("events", nargs="*", metavar="EVENT", help=f"by default all: {', '.join(EVENTS)}")
+    parser.add_argument("events", nargs="*", metavar="EVENT", help=f"one or several of these, as in rename+dump; by default each: {', '.join(EVENTS)}")
     parser.add_argument("--features", metavar="NAME,…", help="only these scripts, or variants such as feeds/typed")
     parser.add_argument("--verbose", action="store_true", help="also print the outcomes that the documents list")
     options = parser.parse_args()
     wanted = set(options.features.split(",")) if options.features else {name for _, name in features}
-    if unknown := (set(options.events) - EVENTS.keys()) | (wanted - {name for _, name in features}):
+    if unknown := ({part for name in options.events for part in name.split("+")} - EVENTS.keys()) | (wanted - {name for _, name in features}):
         parser.error(f"unknown names: {', '.join(sorted(unknown))}")
     features = [(script, name) for script, name in features if {script.name, name} & wanted]
 

@@ -3,7 +3,6 @@
 import base64
 import contextlib
 import dataclasses
-import json
 import os
 import pathlib
 import re
@@ -383,6 +382,7 @@ class Dump(Event, name="dump"):
     def occur(self):
         with self.trial.preserving_all():
             target = self.trial.new_site()
+            target.advance_timestamps()
             target.create_roles()
             self.trial.each_database(lambda database, _: dump_and_load(self.site, target, database))
             self.trial.switch_to(target)
@@ -421,6 +421,7 @@ class RestoreCluster(Restoring, name="restore-cluster"):
         with self.trial.preserving_all():
             backups = self.back_up()
             target = self.trial.new_site()
+            target.advance_timestamps()
             target.shell(f"fscluster restore {backups}")
             self.trial.switch_to(target)
 
@@ -437,6 +438,7 @@ class RestoreDatabase(Restoring, name="restore-database"):
         with self.trial.preserving_all():
             backups = self.back_up()
             target = self.trial.new_site()
+            target.advance_timestamps()
             target.create_roles()
             self.trial.each_database(restore)
             self.trial.switch_to(target)
@@ -490,8 +492,7 @@ class Switchover(Standby, name="switchover"):
 
     def finish(self):
         self.standby.shell("fscluster dc verify")
-        problems = self.standby.check()
-        assert not problems, json.dumps(problems)
+        self.trial.check(self.standby)
 
 
 class Subscriber(Event, name="subscriber"):
@@ -528,6 +529,7 @@ class Subscriber(Event, name="subscriber"):
 
     def after_set_up(self):
         self.target = self.trial.new_site()
+        self.target.advance_timestamps()
         self.target.create_roles()
         self.trial.each_database(self.subscribe)
 

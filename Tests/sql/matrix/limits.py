@@ -46,10 +46,14 @@ def listed_pairs(page):
 
 
 def disagreement(pairs, feature, event, outcome):
-    """Returns how an outcome contradicts the listed pairs, or None. The outcome of a pair that works is None."""
-    listed = pairs.get((feature, event)) or pairs.get((feature.partition("/")[0], event))
+    """Returns how an outcome contradicts the listed pairs, or None. The outcome of a pair that works is None.
+
+    Several events, as in `rename+dump`, may have the listed outcome of any of them.
+    """
+    found = (pairs.get((feature, part)) or pairs.get((feature.partition("/")[0], part)) for part in event.split("+"))
+    listed = [one for one in found if one]
     if outcome is None:
-        return listed and f"works, but is listed with the {listed.kind} \"{listed.text}\""
-    if listed and listed.kind == outcome.kind and listed.text in outcome.text:
+        return f'works, but is listed with the {listed[0].kind} "{listed[0].text}"' if listed else None
+    if any(one.kind == outcome.kind and one.text in outcome.text for one in listed):
         return None
-    return f"{outcome.kind}: {outcome.text}\n    {outcome.detail}" + (f"\n    listed: {listed.kind}: {listed.text}" if listed else "")
+    return "\n    ".join([f"{outcome.kind}: {outcome.text}", outcome.detail, *(f"listed: {one.kind}: {one.text}" for one in listed)])

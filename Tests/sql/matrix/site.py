@@ -97,7 +97,7 @@ class Site:
         try:
             return Session(self.connection_string(database, role))
         except ConnectionError as error:
-            raise Failure(ERROR, str(error)) from None
+            raise Failure(ERROR, str(error).rpartition("FATAL:")[2].strip(), f"connecting as {role}") from None
 
     def execute(self, statement, database="filestore"):
         with contextlib.closing(self.connect(database)) as session:
@@ -145,6 +145,15 @@ class Site:
             return not elsewhere
 
         self.cluster.wait(have_moved, f"n{node} leads all shards", SECONDS_MAX)
+
+    def advance_timestamps(self):
+        """Lets a new cluster pass the timestamps of an older one, as it would after some use. Each leader of the system shard skips ahead.
+
+        Whether a cursor or an etag of the older cluster lies in the future would otherwise be a matter of chance.
+        """
+        for _ in range(2):
+            self.shell(f"fscluster leader --to n{self.cluster.follower()}")
+            retrying(self.client().begin).rollback()
 
     def wait_for_leaders(self):
         running = {f"n{node}" for node in self.cluster.processes}

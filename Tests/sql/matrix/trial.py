@@ -11,6 +11,7 @@ from source_server import SourceServer
 from . import catalog
 from .feature import Feature
 from .limits import DIFFERENCE
+from .scripts import PHASES
 from .site import Failure, Session, Site, in_parallel
 
 
@@ -106,18 +107,25 @@ class Trial(contextlib.ExitStack):
 
     # -- the whole trial
 
-    def run(self, event):
-        """Sets the outcomes of the features. Raises `AssertionError` if the event itself fails, or if the data is damaged."""
-        self.callback(lambda: [feature.close() for feature in self.features])
-        self.site = event.create_site()
-        self.site.create_roles()
-        self.each_database(lambda database, _: database == "filestore" or self.site.execute(f"create database {database}"))
-        for action, phase in ((event.before_set_up, "set up"), (event.after_set_up, "first change"), (event.occur, "second change"),
-                              (event.occur_again, "validate")):
-            action()
-            self.each(lambda feature: feature.run(phase))
-        event.finish()
+    def check(self, site):
         # A migration advances its sequences only in its last step.
         unfinished = {feature.database for feature in self.features if feature.outcome}
-        problems = [one for one in self.site.check() if one["kind"] != "sequence" or one["database"] not in unfinished]
+        problems = [one for one in site.check() if one["kind"] != "sequence" or one["database"] not in unfinished]
         assert not problems, "fscluster check has found damage:\n" + "\n".join(json.dumps(problem)[:1000] for problem in problems)
+
+    def run(self, events):
+        """Sets the outcomes of the features. Raises `AssertionError` if an event itself fails, or if the data is damaged.
+
+        Several events happen one after the other, in the cluster that the first one creates.
+        """
+        self.callback(lambda: [feature.close() for feature in self.features])
+        self.site = events[0].create_site()
+        self.site.create_roles()
+        self.each_database(lambda database, _: database == "filestore" or self.site.execute(f"create database {database}"))
+        for hook, phase in zip(("before_set_up", "after_set_up", "occur", "occur_again"), PHASES):
+            for event in events:
+                getattr(event, hook)()
+            self.each(lambda feature: feature.run(phase))
+        for event in events:
+            event.finish()
+        self.check(self.site)
