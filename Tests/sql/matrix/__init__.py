@@ -9,6 +9,7 @@
 | `catalog` | The objects of a feature, and a description of its rows and definitions |
 | `trial` | All features in one cluster, from the first phase to the last |
 | `events` | What happens between the phases |
+| `faults` | Planted faults, which show that the checks can fail |
 
 `scripts` and `limits` need no server, so Tests/scripts can import them.
 """

@@ -7,7 +7,7 @@ import sys
 import time
 import traceback
 
-from . import limits, scripts
+from . import faults, limits, scripts
 from .events import EVENTS
 from .trial import Trial
 
@@ -44,6 +44,7 @@ def main():
     parser.add_argument("events", nargs="*", metavar="EVENT", help=f"one or several of these, as in rename+dump; by default each: {', '.join(EVENTS)}")
     parser.add_argument("--features", metavar="NAME,…", help="only these scripts, or variants such as feeds/typed")
     parser.add_argument("--verbose", action="store_true", help="also print the outcomes that the documents list")
+    parser.add_argument("--plant", action="store_true", help="instead, plant faults and check that each is noticed")
     options = parser.parse_args()
     wanted = set(options.features.split(",")) if options.features else {name for _, name in features}
     if unknown := ({part for name in options.events for part in name.split("+")} - EVENTS.keys()) | (wanted - {name for _, name in features}):
@@ -55,6 +56,8 @@ def main():
         sys.exit(f"{limits.PAGE.name} and events.py differ in these events: {', '.join(sorted(undocumented))}")
     # Remove the clusters after a timeout too.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if options.plant:
+        sys.exit(0 if faults.are_noticed(scripts.read_all()) else "a planted fault was not noticed")
     failed = [name for name in options.events or EVENTS if not run_event(name, features, limits.listed_pairs(page), options.verbose)]
     sys.exit(f"failed events: {', '.join(failed)}" if failed else 0)
 
