@@ -352,7 +352,7 @@ class Conversion(Event, name="conversion"):
         dump = self.site.shell(f"""
             pg_restore --list {feature.database}.dump | {{ grep -E '{self.CREATED_AGAIN}' || true; }} > {feature.database}.list
             pg_restore --use-list {feature.database}.list --file - {feature.database}.dump""")
-        for statement in re.findall(r"^(?:CREATE|ALTER|GRANT|REVOKE) .*?;$", dump, re.M | re.S):
+        for statement in re.findall(r"^(?:CREATE|ALTER|GRANT|REVOKE|SET SESSION|RESET SESSION) .*?;$", dump, re.M | re.S):
             # LIKE has copied the table's own indexes.
             if f" ON public.{table} USING " in statement and "INDEX" in statement:
                 continue
