@@ -156,7 +156,8 @@ class Split(Event, name="split"):
         self.split_tables = []
 
     def stored_names(self, feature):
-        names = catalog.relations(feature, "rm") + catalog.relations(feature, "i", "not exists (select from pg_index where indexrelid = c.oid and indisprimary)")
+        # The rows are stored in the primary key.
+        names = catalog.relations(feature, "rmi", "not exists (select from pg_index where indexrelid = c.oid and indisprimary)")
         return [self.site.client().stored_name(f"{feature.database}.public.{name}") for name in names]
 
     def split(self, feature):
@@ -192,7 +193,8 @@ class Rewriting(Event):
     def rewrite(self, *statements, tables=catalog.top_tables):
         """Runs the statements for each table, and checks that the feature's main table has got other storage."""
         def storage(feature):
-            leaf, = feature.session().column(f"select coalesce(min(relid::text), '{feature.main_table}') from pg_partition_tree('{feature.main_table}') where isleaf")
+            table = feature.main_table
+            leaf, = feature.session().column(f"select coalesce(min(relid::text), '{table}') from pg_partition_tree('{table}') where isleaf")
             return self.site.client().stored_name(f"{feature.database}.public.{leaf}")
 
         def rewrite(feature):
@@ -343,7 +345,8 @@ class Conversion(Event, name="conversion"):
         session.rows("; ".join([
             f"lock table {table} in exclusive mode",
             f"insert into parts.{table} ({names}) overriding system value select {names} from {table}",
-            *(f"select setval(pg_get_serial_sequence('parts.{table}', '{name}'), nextval('{sequence}'), false)" for name, identity, sequence in columns if identity),
+            *(f"select setval(pg_get_serial_sequence('parts.{table}', '{name}'), nextval('{sequence}'), false)"
+              for name, identity, sequence in columns if identity),
             *(f"alter sequence {sequence} owned by none" for _, sequence in serials),
             *(f"drop {KINDS[kind]} if exists {view} cascade" for kind in "vm" for view in catalog.relations(feature, kind)),
             *(f"alter table {other} drop constraint {key}" for other, key in incoming_keys),
@@ -462,8 +465,6 @@ class Standby(Event):
         self.standby = self.trial.new_site()
         token = self.site.shell("fscluster dc token").strip()
         self.standby.shell(f"fscluster dc link --yes --primary 127.0.0.1:{self.site.cluster.ports[0]} --token {token}")
-        # The guide says to copy the key for the passwords of subscriptions.
-        self.standby.shell(f"for keys in cluster/ca cluster/n?/ca; do if [ -d $keys ]; then cp {self.site.cluster.path}/ca/secret-keys $keys; fi; done")
 
 
 class Promotion(Standby, name="promotion"):
@@ -521,7 +522,8 @@ class Subscriber(Event, name="subscriber"):
 
     def cut_over(self, database, features):
         lsn, = features[0].session().column("select pg_current_wal_lsn()")
-        self.wait(database, lambda session: session.column(f"select latest_end_lsn >= '{lsn}' from pg_stat_subscription where subname = 'follow_{database}'") == ["t"])
+        has_applied = f"select from pg_stat_subscription where subname = 'follow_{database}' and latest_end_lsn >= '{lsn}'"
+        self.wait(database, lambda session: session.rows(has_applied))
         self.target.execute(f"drop subscription follow_{database}", database)
         # Sequences are not replicated.
         for sequence, value in features[0].session().rows("select sequencename, last_value from pg_sequences where last_value is not null"):
