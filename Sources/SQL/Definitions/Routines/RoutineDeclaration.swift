@@ -192,7 +192,7 @@ struct RoutineDeclaration {
     do {
       return try Parser.parse(Array(routine.source.utf8)).flatMap { statement -> [ViewDescriptor.Reference] in
         if case .call = statement { throw SQLError.unsupported("CALL in an unquoted function body") }
-        let binder = session.routines.binder(forBodyOf: routine)
+        let binder = session.routines.binder(forBodyOf: routine, isNew: true)
         binder.recorder = recorder
         binder.purpose = .bodyCheck
         binder.security.appliesPolicies = false

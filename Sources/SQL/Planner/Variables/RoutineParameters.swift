@@ -5,10 +5,15 @@ import FSSQLTypes
 package final class RoutineParameters: VariableResolver {
   private let name: String
   private let inputs: [RoutineDescriptor.Parameter]
+  /// A standard body has the name with which its routine was created. All its names were valid then, so a qualifier that means
+  /// nothing else is that name.
+  private let acceptsFormerName: Bool
 
-  package init(_ routine: RoutineDescriptor) {
+  /// `isNew` says that the body has yet to be checked.
+  package init(_ routine: RoutineDescriptor, isNew: Bool = false) {
     name = routine.name
     inputs = routine.inputs
+    acceptsFormerName = routine.bodyForm != .string && !isNew
   }
 
   package var nameConflict: NameConflict { .useColumn }
@@ -19,7 +24,10 @@ package final class RoutineParameters: VariableResolver {
       guard let position = inputs.firstIndex(where: { $0.name == parts[length - 1] }) else { return nil }
       return variable(number: position + 1).map { ($0, length) }
     }
-    return (parts.count > 1 && parts[0] == name ? find(length: 2) : nil) ?? find(length: 1)
+    guard parts.count > 1 else { return find(length: 1) }
+    if parts[0] == name, let qualified = find(length: 2) { return qualified }
+    if let first = find(length: 1), first.variable.type.isRow || !acceptsFormerName { return first }
+    return acceptsFormerName ? find(length: 2) : nil
   }
 
   package func variable(number: Int) -> Variable? {

@@ -185,9 +185,9 @@ package final class RoutineRunner {
   }
 
   /// Returns a binder that knows the parameters of a routine in SQL.
-  package func binder(forBodyOf routine: RoutineDescriptor) -> Binder {
+  package func binder(forBodyOf routine: RoutineDescriptor, isNew: Bool = false) -> Binder {
     let binder = Binder(session.statement, names: session.cachedNames)
-    binder.variableResolver = RoutineParameters(routine)
+    binder.variableResolver = RoutineParameters(routine, isNew: isNew)
     return binder
   }
 
