@@ -179,6 +179,16 @@ create procedure nothing() begin atomic end
 > CREATE PROCEDURE
 call nothing()
 > CALL
+create function qualified(n int) returns int return (select qualified.n + n from (select 1 as n) one)
+> CREATE FUNCTION
+alter function qualified rename to requalified
+> ALTER FUNCTION
+select requalified(10), pg_get_function_sqlbody('requalified'::regproc) like '%requalified.n + one.n%'
+> 11|t
+create function misqualified(n int) returns int return qualified.n
+> ERROR 42P01
+drop function requalified
+> DROP FUNCTION
 create function restock(key int) returns bigint begin atomic insert into stock (id, name) values (key, 'new'); update stock set code = twice(stock.id) where id = key; return (select count(name) from stock); end
 > CREATE FUNCTION
 alter table stock rename to goods
