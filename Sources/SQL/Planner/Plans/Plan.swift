@@ -192,6 +192,7 @@ package struct Plan {
       if case .recursion(let workTable, _, _) = node.operation { bound.insert(workTable) }
       if case .join(let join) = node.operation { bound.formUnion(join.lookups.map(\.column)) }
       if case .hashedRows(let hashed) = node.operation { bound.formUnion(hashed.lookups.map(\.column)) }
+      if case .modify(let change) = node.operation { bound.formUnion(change.onConflict?.excluded ?? []) }
     }
     return used.subtracting(bound)
   }
