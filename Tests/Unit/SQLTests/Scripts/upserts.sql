@@ -61,3 +61,5 @@ select n, count(*) from w group by 1 order by 1
 > 6|1200
 insert into w values (3000, 0), (3001, 0), (3000, 0) on conflict (code) do update set n = 1
 > ERROR 21000
+with changed as (insert into w values (1, 2) on conflict (code) do update set n = excluded.n where w.code = excluded.code returning n) select n from changed
+> 2
