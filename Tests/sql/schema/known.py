@@ -34,3 +34,9 @@ def condition_of_copy_needs_no_privilege(difference):
 def two_columns_of_a_view_for_one_of_its_table(difference):
     """An INSERT that names both fails as if it had named one twice."""
     return difference.states == ("42701", "42601") and difference.step_has(r"insert into (\w+\.)?v\d")
+
+
+@rule(Remedy.END)
+def unlogged_partitioned_table(difference):
+    """SET UNLOGGED changes `relpersistence` of a partitioned table, for which PostgreSQL ignores it."""
+    return difference.symptom() == "catalog of relations, property 8" and difference.ours[0][1] == "p" and difference.ours[0][8].endswith("u")
