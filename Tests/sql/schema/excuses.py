@@ -429,6 +429,13 @@ def changes_of_a_dropped_table(difference):
 
 
 @rule(Remedy.NONE)
+def changes_of_a_table_that_becomes_unlogged(difference):
+    """A slot returns none of the changes that the same transaction has made to it (Docs/SQL/Replication-slots.md)."""
+    names = {table_of(change).split(".")[-1] for change in difference.theirs} if difference.aspect == "slot" and not difference.ours else ()
+    return bool(names) and all(difference.transaction_has(rf"\b{name} set unlogged") for name in names)
+
+
+@rule(Remedy.NONE)
 def truncation_of_a_partitioned_table(difference):
     """The truncation of a partitioned table names only its leaves (Docs/SQL/Output-plugins.md)."""
     if difference.aspect != "slot" or difference.ours or not difference.history_has("slot test_decoding") or not difference.history_has("partition by"):

@@ -24,12 +24,6 @@ def removal_needs_execute_on_an_index_function(difference):
     return difference.history_has(r"^create (unique )?index .*im\d") and difference.step_has(r"delete|update|^call|^execute|fn\d")
 
 
-@rule(Remedy.OMIT_STEP)
-def condition_of_copy_needs_no_privilege(difference):
-    """PostgreSQL requires SELECT on its columns."""
-    return difference.states[1:] == ("42501",) and difference.step_has("^copy .* from stdin .* where ")
-
-
 @rule(Remedy.NONE)
 def two_columns_of_a_view_for_one_of_its_table(difference):
     """An INSERT that names both fails as if it had named one twice."""
