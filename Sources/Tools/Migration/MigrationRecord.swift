@@ -6,6 +6,7 @@ import FoundationEssentials
 /// `complete` and `returned`, which must still be known after the operator has dropped the source's record.
 ///
 /// It is the comment of a schema, in JSON. A table would become part of other consumers' publications of all tables.
+/// Each property's name must be one word, because `Console.json` writes snake case and `read` does not convert it back.
 struct MigrationRecord: Codable {
   enum Phase: String, Codable {
     /// The source takes the writes.
@@ -31,10 +32,10 @@ struct MigrationRecord: Codable {
   /// Nil for everything. Only that of the source's record counts.
   var selection: Selection?
   /// The tables that a later `start` has left out, until it has dropped their foreign keys in the target. Only in the source's record.
-  var unreleasedTables: [String]?
+  var unreleased: [String]?
 
   func requireReleased() throws {
-    guard let tables = unreleasedTables else { return }
+    guard let tables = unreleased else { return }
     throw CommandError.failed(
       "`start` has not finished leaving out \(Pretty.printable(tables.abridged))",
       next: "Run `fscluster migrate start` again.")

@@ -54,13 +54,13 @@ struct FirstCopy {
     record.selection = selection
     if selection != earlier {
       // The record comes first. Otherwise an interruption could leave a table in the migration without its foreign keys.
-      record.unreleasedTables = try (stored.unreleasedTables ?? []) + copiedTables(among: source.leftOut)
-      if record.unreleasedTables == [] { record.unreleasedTables = nil }
+      record.unreleased = try (stored.unreleased ?? []) + copiedTables(among: source.leftOut)
+      if record.unreleased == [] { record.unreleased = nil }
       try source.query(record.updateStatement)
     }
-    guard let tables = record.unreleasedTables else { return }
+    guard let tables = record.unreleased else { return }
     try release(tables)
-    record.unreleasedTables = nil
+    record.unreleased = nil
     try source.query(record.updateStatement)
   }
 
