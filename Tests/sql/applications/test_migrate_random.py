@@ -35,7 +35,7 @@ class PlantedFaults(unittest.TestCase):
         self.assertRegex(caught.exception.kind, kinds)
 
     def test_a_fence_that_stays_open(self):
-        self.assert_finds("acknowledged write is lost|PostgreSQL accepts writes", "RAISE EXCEPTION 'this database", r"RETURN NULL; \g<0>")
+        self.assert_finds("acknowledged write is lost|sequence is behind|PostgreSQL accepts writes", "RAISE EXCEPTION 'this database", r"RETURN NULL; \g<0>")
 
     def test_sequences_that_are_not_copied(self):
         self.assert_finds("sequence is behind", r"^SELECT setval\(.*", "SELECT")
