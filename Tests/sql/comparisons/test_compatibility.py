@@ -33,8 +33,12 @@ class Scripts(unittest.TestCase):
 
     def test_scripts_on_real_nodes(self):
         cluster = Database(self.addCleanup).cluster
-        # Only a session on the leader has all the fast paths that constants can turn off.
-        node = cluster.leader_of("pg_catalog.leases") if constants.chosen() else 1
+        node = 1
+        if constants.chosen():
+            # Only a session on the leader has all the fast paths that constants can turn off. The first change creates the catalog.
+            with postgres.connect(cluster) as session:
+                session.execute("create table first (); drop table first")
+            node = cluster.leader_of("sql.catalog")
         self.check(postgres.connection_string(cluster, node), SCRIPTS)
 
     def check_with_stale_catalogs(self, change):
