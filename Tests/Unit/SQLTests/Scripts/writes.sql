@@ -52,10 +52,9 @@ update t set v = (select max(v) from t) + 1 where k < 3 returning v
 > 61
 > 61
 > UPDATE 2
-update t set v = s.v from (values (1, 11), (5, 55)) s (k, v) where t.k = s.k returning t.k, s.v
+with changed as (update t set v = s.v from (values (1, 11), (5, 55)) s (k, v) where t.k = s.k returning t.k, s.v) select * from changed order by k
 > 1|11
 > 5|55
-> UPDATE 2
 update t set v = 1 from generate_series(1, 3) where k = 1
 > UPDATE 1
 update t set v = sum(v)
