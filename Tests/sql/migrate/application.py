@@ -62,7 +62,7 @@ class Application:
                 self._condition.notify_all()
 
     def write(self, count, seconds_open=0):
-        """Starts transactions, and gives them a moment. They may have to wait for a step that is being held."""
+        """Starts transactions, and waits briefly for them. They may have to wait for a step that is being held."""
         for _ in range(count):
             self.prompt(seconds_open)
         with self._condition:

@@ -14,7 +14,7 @@ from migration import SECRET
 from . import Failure, advice, application, oracle
 from .advice import Cause
 from .changes import Schema
-from .servers import FILESTORE, PATIENCE_SECONDS, POSTGRES, wait_until
+from .servers import FILESTORE, TIMEOUT_SECONDS, POSTGRES, wait_until
 
 STEPS_MAX = 80
 # A step is held only at statements that change or wait for something.
@@ -27,7 +27,7 @@ REWRITING = re.compile(r"(add|drop) column| type |rename|set schema|^drop |attri
 
 
 class Stage(enum.Enum):
-    """What the administrator has been told."""
+    """What the commands have reported to the administrator."""
 
     NEW = enum.auto()
     FOLLOWING = enum.auto()
@@ -262,13 +262,13 @@ class Scenario:
 
         collector = threading.Thread(target=collect, daemon=True)
         collector.start()
-        command.hold.is_reached.wait(PATIENCE_SECONDS)
+        command.hold.is_reached.wait(TIMEOUT_SECONDS)
         if command.hold.statement is not None:
             self._holds -= 1
             self.note(f"-- held before {command.hold.link.side} gets: {' '.join(command.hold.statement.split())[:130]}")
             self._disturb(command)
             command.hold.is_released.set()
-            collector.join(PATIENCE_SECONDS)
+            collector.join(TIMEOUT_SECONDS)
         has_hung = command.process.poll() is None
         command.process.kill()
         collector.join()

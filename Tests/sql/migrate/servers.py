@@ -21,7 +21,7 @@ from .relay import Relay
 POSTGRES = "PostgreSQL"
 FILESTORE = "FileStore"
 # Only a hang takes this long.
-PATIENCE_SECONDS = 180
+TIMEOUT_SECONDS = 180
 NODE_SETTINGS = {"FILESTORED_BUSY_POLL": "off", "FILESTORED_CORES": "1", "FILESTORED_MEMORY": "1GiB"}
 SOURCE_SETTINGS = {"log_statement": "none", "autovacuum": "off", "full_page_writes": "off", "deadlock_timeout": "'100ms'", "log_line_prefix": "'%b: '"}
 
@@ -32,7 +32,7 @@ def nodes_of(seed):
 
 def wait_until(condition, what):
     """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     pause = 0.02
     while not (result := condition()):
         if time.monotonic() > deadline:
@@ -118,7 +118,7 @@ class Servers(contextlib.ExitStack):
         self.cluster.token = self.cluster.make_token("admin", seconds=30 * 86400)
         self.cluster.settings = dict.fromkeys(self.nodes, NODE_SETTINGS)
         self.cluster.start(*self.nodes)
-        self.cluster.wait_ready(*self.nodes, seconds=PATIENCE_SECONDS)
+        self.cluster.wait_ready(*self.nodes, seconds=TIMEOUT_SECONDS)
         addresses = {"host": ",".join(self.cluster.host for _ in self.nodes), "port": ",".join(map(str, self.cluster.ports))}
         self.administration = Database(FILESTORE, postgres.settings(self.cluster, **addresses))
         add_cleanup(self.administration.close)
@@ -197,7 +197,7 @@ class Servers(contextlib.ExitStack):
     def damage(self):
         """Returns the problems that `fscluster check` finds."""
         command = [FSCLUSTER, "check", "--json", "--directory", self.cluster.path]
-        report = wait_until(lambda: subprocess.run(command, capture_output=True, timeout=PATIENCE_SECONDS).stdout, "fscluster check has a result")
+        report = wait_until(lambda: subprocess.run(command, capture_output=True, timeout=TIMEOUT_SECONDS).stdout, "fscluster check has a result")
         return json.loads(report)["problems"]
 
     @contextlib.contextmanager
