@@ -13,6 +13,9 @@ from .known import KNOWN
 from .servers import FileStore, Postgres
 from .shrinking import shrink
 
+# PostgreSQL's backends become several times slower in the course of a few thousand uses, although its catalogs are vacuumed.
+USES_OF_ONE_REFERENCE = 300
+
 
 class Testbed(contextlib.ExitStack):
     """Owns the servers, and starts them when they are first needed. A cluster that has failed is replaced."""
@@ -23,6 +26,8 @@ class Testbed(contextlib.ExitStack):
         self._nodes = nodes
         self._rules = KNOWN + EXCUSES if accepts_known else EXCUSES
         self._cluster_cleanups = self.enter_context(contextlib.ExitStack())
+        self._reference_cleanups = self.enter_context(contextlib.ExitStack())
+        self._reference_uses = 0
         self._postgres = None
         self._filestore = None
 
@@ -51,7 +56,10 @@ class Testbed(contextlib.ExitStack):
         return outcome
 
     def _reference(self):
-        self._postgres = self._postgres or Postgres(self.callback)
+        if self._reference_uses % USES_OF_ONE_REFERENCE == 0:
+            self._reference_cleanups.close()
+            self._postgres = Postgres(self._reference_cleanups.callback)
+        self._reference_uses += 1
         return self._postgres
 
 
