@@ -446,6 +446,17 @@ class Command(Case):
         self.assertEqual(self.client.call("GET", "/v1/snapshots").json["snapshots"], [])
 
 
+class Names(Case):
+    def test_the_printed_remedies_work_for_any_name(self):
+        table, index, column = '"a\n\'b\\"', '"i\t""\\n"', '"\u202eg"'
+        self.sql("create function f(int) returns int immutable return $1",
+                 f"create table {table} (id serial, {column} int generated always as (f(id)) stored); create index {index} on {table} (f(id))",
+                 f"insert into {table} values (3)", "create or replace function f(int) returns int immutable return -$1")
+        lines = self.fscluster("check", "--database", self.name).stdout.splitlines()
+        self.sql(*(line for line in lines if line.endswith(";")))
+        self.assert_clean()
+
+
 class EndOfTest(unittest.TestCase):
     def destroy_cluster_with_orphan(self, is_damaged):
         cluster = Cluster("check", ports=free_ports(1))
@@ -590,6 +601,15 @@ class Rights(Case):
             result = self.check("--database", self.name, "--function-timeout", "3s", code=3)
             self.assertEqual([note["kind"] for note in result["notes"]], notes)
             self.assertIn("plain", [problem["object"] for problem in result["problems"]])
+
+    def test_a_remedy_gives_no_code_the_rights_of_the_administrator(self):
+        self.eve.execute(f"""create table t (id serial primary key, g int generated always as (hostile(id)) stored); insert into t values (5);
+            create function setval(text, bigint) returns void return escalate(); create function nextval(text) returns int return hostile(1);
+            {self.HOSTILE.replace("return v", "return -v")}""")
+        problems = self.assert_found({("generated-column", "g"): ["(id)=(5)"], ("sequence", "t_id_seq"): ["(id)=(5)"]})
+        self.assertEqual([problem.get("role") for problem in problems], ["eve", None])
+        self.eve.execute(problems[0]["statement"])
+        self.assert_repaired_by_statements(problems[1:])
 
     def test_row_security_hides_nothing(self):
         self.eve.execute("""create table p (id int primary key); insert into p values (1);

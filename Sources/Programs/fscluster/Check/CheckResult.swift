@@ -13,6 +13,8 @@ struct CheckResult: Encodable {
     /// The SQL or the shell command that performs the remedy, if there is one.
     var statement: String?
     var command: String?
+    /// The role as which the statement must run, because it calls that role's code.
+    var role: String?
     /// The number of rows or entries, and the first of them.
     var count: Int
     var rows: [String]

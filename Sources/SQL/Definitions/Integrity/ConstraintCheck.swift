@@ -121,10 +121,12 @@ struct ConstraintCheck {
     guard let generator = try RowGenerator(binder.rules(for: generating), context) else {
       preconditionFailure("the table has a generated column")
     }
-    let problem = IntegrityProblem(
+    var problem = IntegrityProblem(
       .generatedColumn, column.name, "In some rows, the \(rule.name) differs from the result of its expression.",
-      remedy: "Compute the column again. Add a WHERE clause to change only these rows.",
-      statement: "UPDATE ONLY \(names.table) SET \(Quoting.identifier(column.name)) = DEFAULT;")
+      remedy: "Connect as the table's owner \"\(table.owner)\", because the table's functions and triggers get the "
+        + "rights of the session. Then compute the column again. Add a WHERE clause to change only these rows.",
+      statement: "UPDATE ONLY \(names.table) SET \(TableNames.identifier(column.name)) = DEFAULT;")
+    problem.role = table.owner
     return Test(rule: rule, problem: problem) { row in
       var computed = row
       try generator.complete(&computed)

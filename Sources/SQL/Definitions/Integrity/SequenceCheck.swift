@@ -80,15 +80,15 @@ struct SequenceCheck {
 
   private func problem(_ sequence: SequenceDescriptor, behind extreme: Extreme, in row: KeyedRow) -> IntegrityProblem {
     let names = TableNames(layout.table, session)
-    let name = Quoting.literal(names.qualified(sequence.name, in: sequence.schema))
+    let name = names.regclass(sequence.name, in: sequence.schema)
     // The statement must not set the sequence back if it has advanced since.
-    let value = "\(sequence.increment > 0 ? "greatest" : "least")(\(extreme.value), nextval(\(name)))"
+    let value = "\(sequence.increment > 0 ? "greatest" : "least")(\(extreme.value), pg_catalog.nextval(\(name)))"
     var problem = IntegrityProblem(
       .sequence, sequence.name,
       "The sequence \"\(sequence.name)\" has not reached \(extreme.value), which the column "
         + "\"\(layout.table.column(extreme.column).name)\" already has.",
       remedy: "Advance the sequence, or an insert may get a value that is in use.",
-      statement: "SELECT setval(\(name), \(value));")
+      statement: "SELECT pg_catalog.setval(\(name), \(value));")
     problem.count = 1
     problem.rows = [names.describe(row, in: layout)]
     return problem

@@ -26,7 +26,37 @@ struct TableNames {
   }
 
   func qualified(_ name: String, in schema: OID) -> String {
-    Quoting.identifier(session.transaction.stored.schemaName(schema) ?? "") + "." + Quoting.identifier(name)
+    path(name, in: schema).map(Self.identifier).joined(separator: ".")
+  }
+
+  /// Returns the qualified name as a string constant. The input of `regclass` has no escapes, so those of the string are used.
+  func regclass(_ name: String, in schema: OID) -> String {
+    let text = path(name, in: schema).map(Quoting.identifier).joined(separator: ".")
+    guard text.unicodeScalars.contains(where: Self.isInvisible) else { return Quoting.literal(text) }
+    return "E'\(Self.escaping(text, quote: "'", with: "\\U00"))'"
+  }
+
+  private func path(_ name: String, in schema: OID) -> [String] {
+    [session.transaction.stored.schemaName(schema) ?? "", name]
+  }
+
+  /// Quotes a name so that it can be copied from a terminal, to which `fscluster` prints no control character.
+  static func identifier(_ name: String) -> String {
+    guard name.unicodeScalars.contains(where: isInvisible) else { return Quoting.identifier(name) }
+    return "U&\"\(escaping(name, quote: "\"", with: "\\+"))\""
+  }
+
+  private static func isInvisible(_ scalar: Unicode.Scalar) -> Bool {
+    [.control, .format, .lineSeparator, .paragraphSeparator].contains(scalar.properties.generalCategory)
+  }
+
+  /// Writes each invisible character, backslash and `quote` as `prefix` and six hexadecimal digits.
+  private static func escaping(_ text: String, quote: Unicode.Scalar, with prefix: String) -> String {
+    text.unicodeScalars.map { scalar -> String in
+      guard isInvisible(scalar) || scalar == quote || scalar == "\\" else { return String(scalar) }
+      let digits = String(scalar.value, radix: 16)
+      return prefix + String(repeating: "0", count: 6 - digits.count) + digits
+    }.joined()
   }
 
   // MARK: - Remedies
@@ -39,7 +69,7 @@ struct TableNames {
   /// Statements that copy the rows to new storage, as adding a column with a volatile default does.
   var rewrite: String {
     guard descriptor.materialized == nil else { return "REFRESH MATERIALIZED VIEW \(table);" }
-    return "BEGIN; ALTER TABLE \(root) ADD COLUMN fs_rewrite float8 DEFAULT random(); "
+    return "BEGIN; ALTER TABLE \(root) ADD COLUMN fs_rewrite pg_catalog.float8 DEFAULT pg_catalog.random(); "
       + "ALTER TABLE \(root) DROP COLUMN fs_rewrite; COMMIT;"
   }
 
