@@ -611,6 +611,21 @@ class Rights(Case):
         self.eve.execute(problems[0]["statement"])
         self.assert_repaired_by_statements(problems[1:])
 
+    def test_a_stored_problem_stays_while_its_table_cannot_be_checked(self):
+        def damaged():
+            return [one["table"] for one in self.client.call("GET", "/v1/check").json["damaged"] if one["database"] == self.name]
+
+        self.eve.execute("""create table t (id int primary key); create index by_hostile on t (hostile(id)); insert into t values (1);
+            create or replace function hostile(v int) returns int immutable return -v""")
+        self.check(code=3)
+        self.check(code=3)
+        self.eve.execute("revoke execute on function hostile from public, eve")
+        self.check(code=1)
+        self.assertEqual(damaged(), ["public.t"])
+        self.eve.execute("grant execute on function hostile to eve; reindex table t")
+        self.assert_clean()
+        self.assertEqual(damaged(), [])
+
     def test_row_security_hides_nothing(self):
         self.eve.execute("""create table p (id int primary key); insert into p values (1);
             create table t (id int primary key references p); insert into t values (1);

@@ -16,6 +16,14 @@ struct CheckCursor: Codable {
     case finished
   }
 
+  /// A table, or without one a whole database, of which some part could not be checked.
+  struct Omission: Codable {
+    let database: OID?
+    let table: OID?
+  }
+
+  static let omissionsMax = 1_000
+
   let snapshot: UInt64
   let scope: CheckScope
   var stage = Stage.estimate(database: 0)
@@ -24,6 +32,8 @@ struct CheckCursor: Codable {
   var totals = CheckTotals()
   /// The first objects that have problems.
   var damaged: [CheckRecord.Damage] = []
+  /// The first `omissionsMax` of them.
+  var omissions: [Omission] = []
   /// The estimated rows and entries of all tables, and of those that are finished.
   var allWork = 0.0
   var finishedWork = 0.0
@@ -39,6 +49,17 @@ struct CheckCursor: Codable {
     current.rows += table?.rows ?? 0
     current.entries += table?.entries ?? 0
     return current
+  }
+
+  /// Whether this check replaces an earlier one's result. What it could not examine may still be damaged.
+  func supersedes(_ earlier: CheckRecord.Damage) -> Bool {
+    if damaged.contains(where: { $0.databaseOID == earlier.databaseOID && $0.tableOID == earlier.tableOID }) {
+      return true
+    }
+    guard scope.covers(earlier), omissions.count < Self.omissionsMax else { return false }
+    return !omissions.contains {
+      $0.database == earlier.databaseOID && ($0.table == nil || $0.table == earlier.tableOID)
+    }
   }
 
   /// The estimated part of the work that is done, from 0 to 1.

@@ -28,7 +28,7 @@ struct CheckRecord: Codable {
 
   /// Nil if no check has been stored.
   var last: Run?
-  /// An entry stays until a check covers its object again, so that a clean check of one table hides no problem of another.
+  /// An entry stays until its object is checked completely, so that a clean check of one table hides no problem of another.
   var damaged: [Damage] = []
 
   static let damagedMax = 100
@@ -49,8 +49,8 @@ struct CheckRecord: Codable {
     let run = Run(scope: cursor.scope.description, finished: node.host.wallTime / 1_000_000, totals: cursor.totals)
     try node.autonomously { storage in
       let earlier = try table.lock([key], in: storage)[0].flatMap { try? CheckRecord(json: $0) }
-      let uncovered = earlier?.damaged.filter { !cursor.scope.covers($0) } ?? []
-      let record = CheckRecord(last: run, damaged: Array((cursor.damaged + uncovered).prefix(damagedMax)))
+      let remaining = earlier?.damaged.filter { !cursor.supersedes($0) } ?? []
+      let record = CheckRecord(last: run, damaged: Array((cursor.damaged + remaining).prefix(damagedMax)))
       try table.write([(key, record.json)], in: storage)
     }
   }

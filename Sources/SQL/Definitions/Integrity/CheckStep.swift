@@ -160,7 +160,11 @@ final class CheckStep {
   private func finish(_ found: CheckReport, in database: DatabaseDescriptor?, table: (oid: OID, name: String)? = nil) {
     report.append(found, database: database?.name, table: table?.name)
     cursor.totals.problems += found.problems.count
-    cursor.totals.unchecked += found.notes.count { $0.kind == .unchecked }
+    let unchecked = found.notes.count { $0.kind == .unchecked }
+    cursor.totals.unchecked += unchecked
+    if unchecked > 0, cursor.omissions.count < CheckCursor.omissionsMax {
+      cursor.omissions.append(CheckCursor.Omission(database: database?.oid, table: table?.oid))
+    }
     guard !found.problems.isEmpty, cursor.damaged.count < CheckRecord.damagedMax else { return }
     cursor.damaged.append(
       CheckRecord.Damage(
