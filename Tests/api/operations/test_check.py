@@ -252,6 +252,13 @@ class Constraints(Case):
         self.assert_found({("domain", "list (fitting_check)"): ['(list, one)=({1,NULL,2}, (1,2))'],
                            ("domain", "one (fitting_check)"): ['(list, one)=({1}, (2,1))']})
 
+    def test_a_domain_within_a_range(self):
+        self.sql("create function fits(int) returns boolean return true; create domain fitting as int not null check (fits(value))",
+                 "create type span as range (subtype = fitting); create table t (id int primary key, one span, list span_multirange)",
+                 "insert into t values (1, '[1,)', '{}'), (2, '[1,2]', '{(,1]}'), (3, 'empty', '{[0,1], [5,6]}')",
+                 "create or replace function fits(int) returns boolean return $1 < 2")
+        self.assert_found({("domain", "one (fitting_check)"): ["(id)=(2)"], ("domain", "list (fitting_check)"): ["(id)=(3)"]})
+
     def test_constraints_that_are_not_valid_or_depend_on_the_time_are_no_problems(self):
         self.sql("create domain d as int; create table p (id int primary key)",
                  "create table t (id int primary key, v d, at timestamptz check (at >= now())); insert into t values (1, 1, now())",

@@ -194,6 +194,9 @@ struct ConstraintCheck {
     if case .array(let array) = value, let element = type.element {
       return try array.elements.allSatisfy { try holds($0, element) }
     }
+    if case .ranges(let ranges) = value, let subtype = type.rangeSubtype {
+      return try ranges.cuts.allSatisfy { try holds($0.value, subtype) }
+    }
     if case .record(let record) = value, let fields = type.fields {
       return try zip(record.values, fields).allSatisfy { try holds($0, $1.type) }
     }
