@@ -337,6 +337,14 @@ class Constraints(Case):
         self.assert_repaired_by_statements(problems)
         self.assertEqual(self.sql("insert into t default values returning a, b, c"), [(8, 9, -10)])
 
+    def test_sequences_behind_a_cast_a_domain_and_a_numeric_column(self):
+        self.sql("""create sequence a; create sequence b; create sequence c; create domain counted as int default nextval('b');
+            create table t (a int primary key default nextval('a')::int, b counted, c numeric default nextval('c'), fixed counted default 50);
+            insert into t default values; insert into t (c) values (7.5), ('NaN'), (1e30)""")
+        self.assert_clean()
+        self.sql("insert into t values (9, 9, 9.0)")
+        self.assert_repaired_by_statements(self.assert_found({("sequence", name): ["(a)=(9)"] for name in "abc"}))
+
 
 class Storage(Case):
     def setUp(self):

@@ -16,7 +16,7 @@ struct SequenceCheck {
     let rowKey: [UInt8]
   }
 
-  /// The integer columns whose default is the next value of a sequence that does not cycle.
+  /// The integer and numeric columns whose default, or whose domain's, is the next value of a sequence that does not cycle.
   private let columns: [(id: UInt16, position: Int, sequence: SequenceDescriptor)]
   private let layout: TableLayout
   private let session: CheckSession
@@ -26,8 +26,11 @@ struct SequenceCheck {
     // A row that is inserted through a partitioned table gets that table's default.
     let levels = catalog.stored.ancestors(of: layout.table).reversed() + [layout.table]
     columns = layout.table.columns.enumerated().compactMap { position, column in
-      guard [.int2, .int4, .int8].contains(column.type.base) else { return nil }
-      let defaults = levels.compactMap { $0.columns.first { $0.name == column.name }?.defaultValue }
+      guard [.int2, .int4, .int8, .numeric].contains(column.type.base) else { return nil }
+      let ofDomain = column.type.isDomain ? catalog.typeDescriptor(column.type.oid)?.columns.first?.defaultValue : nil
+      let defaults = levels.compactMap { level in
+        level.columns.first { $0.name == column.name }?.defaultValue ?? ofDomain
+      }
       return defaults.lazy.compactMap { Self.sequence(of: $0, in: catalog) }.first.map { (column.id, position, $0) }
     }
     self.layout = layout
@@ -35,15 +38,30 @@ struct SequenceCheck {
   }
 
   private static func sequence(of value: StoredExpression, in catalog: CatalogSnapshot) -> SequenceDescriptor? {
-    guard let oid = value.objects.first(where: { value.text == "nextval('\($0)'::regclass)" }),
+    guard let oid = value.objects.first(where: { calls(of: $0).contains(value.text) }),
       case .sequence(let sequence)? = catalog.relation(oid), !sequence.cycles
     else { return nil }
     return sequence
   }
 
+  /// The stored forms of a default that returns the next value of a sequence unchanged.
+  private static func calls(of sequence: OID) -> [String] {
+    let call = "nextval('\(sequence)'::regclass)"
+    return [call] + ["smallint", "integer", "numeric"].map { "(\(call))::\($0)" }
+  }
+
+  /// Returns nil for a value that no sequence can return.
+  private static func integer(_ value: Datum) -> Int64? {
+    switch value {
+    case .int(let integer): return integer
+    case .numeric(let number): return number.int64.flatMap { Datum.numeric(Numeric($0)) == value ? $0 : nil }
+    default: return nil
+    }
+  }
+
   func note(_ values: [Datum], _ row: KeyedRow, in extremes: inout [Extreme]) {
     for (id, position, sequence) in columns {
-      guard case .int(let value) = values[position], value >= sequence.minimum, value <= sequence.maximum else {
+      guard let value = Self.integer(values[position]), value >= sequence.minimum, value <= sequence.maximum else {
         continue
       }
       let extreme = Extreme(column: id, value: value, rowKey: row.key)
