@@ -461,6 +461,20 @@ class Command(Case):
         self.assertEqual(self.client.call("GET", "/v1/snapshots").json["snapshots"], [])
 
 
+class Interruption(Case):
+    def test_the_problems_so_far_and_a_slow_table_are_printed(self):
+        self.sql("create table early (id serial); insert into early values (1); create function slow(int) returns int immutable return $1",
+                 "create table t (id int); create index on t (slow(id)); insert into t select generate_series(1, 200)",
+                 "create or replace function slow(int) returns int immutable language plpgsql as 'begin perform pg_sleep(0.3); return $1; end'")
+        command = [FSCLUSTER, "check", "--database", self.name, "--directory", self.cluster.path]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+            first = next((line for line in process.stderr if "%" not in line), None)
+            process.terminate()
+            self.assertEqual(first, f"checking table public.t of database {self.name}\n")
+            self.assertRegex(process.stdout.read(), r'(?s)^table public.early .* "early_id_seq" has not reached 1.*;\n\n$')
+        self.assertEqual(self.client.call("GET", "/v1/snapshots").json["snapshots"], [])
+
+
 class Names(Case):
     def test_the_printed_remedies_work_for_any_name(self):
         table, index, column = '"a\n\'b\\"', '"i\t""\\n"', '"\u202eg"'

@@ -41,6 +41,7 @@ struct CheckCommand: ParsableCommand {
     var notes: [CheckResult.Note]?
     var totals: CheckResult.Totals?
     var share: Double?
+    var unfinished: String?
     var stored: Bool?
   }
 
@@ -69,7 +70,7 @@ struct CheckCommand: ParsableCommand {
       // A node gives one transaction half of a request's time.
       try check(at: snapshot, on: cluster, timeoutMilliseconds: UInt32(seconds * 2_000))
     }
-    Console.out(json ? Console.json(result) : result.lines.joined(separator: "\n"))
+    Console.out(json ? Console.json(result) : result.summary)
     if result.totals.problems > 0 { throw .silent(.degraded) }
     if result.totals.unchecked > 0 { throw .silent(.failed) }
   }
@@ -82,10 +83,25 @@ struct CheckCommand: ParsableCommand {
     var result = CheckResult(snapshot: snapshot)
     let start = Start(snapshot: snapshot, database: database, schema: schema, table: table)
     var step = try send(start, to: "/v1/check", on: cluster, timeoutMilliseconds: timeoutMilliseconds)
+    var announced: String?
     while let cursor = step.cursor {
+      let previous = step.unfinished
       step = try send(["cursor": cursor], to: "/v1/check/steps", on: cluster, timeoutMilliseconds: timeoutMilliseconds)
-      result.problems += (step.problems ?? []).map { $0.withCommand }
-      result.notes += step.notes ?? []
+      let problems = (step.problems ?? []).map { $0.withCommand }
+      let notes = step.notes ?? []
+      result.problems += problems
+      result.notes += notes
+      // An interrupted check has then shown what it has found.
+      if !json, !problems.isEmpty || !notes.isEmpty {
+        meter.clear()
+        Console.out(CheckResult.lines(of: problems, notes).joined(separator: "\n"))
+      }
+      // The operator must be able to tell which table takes the time.
+      if let table = step.unfinished, table == previous, table != announced {
+        meter.clear()
+        Console.note("checking \(Pretty.printable(table))")
+        announced = table
+      }
       result.totals = step.totals ?? result.totals
       meter.update(count: result.totals.rows + result.totals.entries, share: step.share)
     }

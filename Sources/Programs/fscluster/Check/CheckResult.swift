@@ -61,13 +61,14 @@ struct CheckResult: Encodable {
 
   private static let printedRowsMax = 10
 
-  var lines: [String] {
+  /// An empty line follows each problem and each note.
+  static func lines(of problems: [Problem], _ notes: [Note]) -> [String] {
     let sections =
-      problems.map(Self.lines) + notes.map { ["Note: \(Self.place($0.database, $0.table)): \($0.message)"] }
-    return (sections.flatMap { $0 + [""] } + [summary]).map(Phrase.printable)
+      problems.map { lines(of: $0) } + notes.map { ["Note: \(Self.place($0.database, $0.table)): \($0.message)"] }
+    return sections.flatMap { $0 + [""] }.map(Phrase.printable)
   }
 
-  private var summary: String {
+  var summary: String {
     let indexes = "\(Pretty.count(totals.indexes)) \(totals.indexes == 1 ? "index" : "indexes")"
     return "Checked \(Pretty.count(totals.tables, "table")) with \(Pretty.count(totals.rows, "row")) and \(indexes) "
       + "in \(Pretty.seconds(seconds)): \(totals.verdict)."

@@ -15,6 +15,9 @@ final class CheckStep {
   /// The findings about the objects that this step has finished.
   private(set) var report = CheckReport()
 
+  /// Such as `table public.orders of database shop`, if the step has ended within that table.
+  private(set) var unfinishedTable: String?
+
   private let session: CheckSession
   private let reader: SnapshotReader
   private let user: String
@@ -43,6 +46,7 @@ final class CheckStep {
     func first(from oid: OID) -> DatabaseDescriptor? { databases.first { $0.oid >= oid } }
     repeat {
       session.node.startStatementTimer(timeout: timeout)
+      unfinishedTable = nil
       switch cursor.stage {
       case .estimate(let oid):
         if let database = first(from: oid) { try estimate(database) } else { cursor.stage = .catalog(database: 0) }
@@ -141,6 +145,8 @@ final class CheckStep {
       if case .finished = progress.phase {
         finish(table, progress, in: database)
         cursor.stage = .tables(database: database.oid, table: table.oid + 1)
+      } else {
+        unfinishedTable = "table \(TableNames(table, session).table) of database \(database.name)"
       }
       if outcome == .needsNewTransaction || isOver { return }
     }

@@ -34,6 +34,8 @@ package final class IntegrityService {
     package var totals: CheckTotals?
     /// The estimated part of the work that is done, from 0 to 1.
     var share: Double?
+    /// See `CheckStep.unfinishedTable`.
+    var unfinished: String?
     /// Whether `GET /v1/check` now returns the result.
     var stored: Bool?
 
@@ -80,6 +82,7 @@ package final class IntegrityService {
       response.notes = step.report.notes
       response.totals = step.cursor.currentTotals
       response.share = step.cursor.share
+      response.unfinished = step.unfinishedTable
       if case .finished = step.cursor.stage {
         response.stored = store(step.cursor)
       } else {
