@@ -598,7 +598,7 @@ class Rights(Case):
             token = self.cluster.make_token(user)
             done = self.fscluster("check", "--database", self.name, token=token)
             self.assertEqual((done.returncode, done.stdout), (1, ""))
-            self.assertIn("403 forbidden", done.stderr)
+            self.assertRegex(done.stderr, "403 forbidden.*\n *Only a superuser can check the data.\n$")
             for path, body in (("/v1/check", {"snapshot": snapshot}), ("/v1/check/steps", step)):
                 self.assertEqual(self.cluster.call("POST", path, body, token=token).status, 403)
             self.assertEqual(self.cluster.call("DELETE", "/v1/check/storage/sql.catalog", token=token).status, 403)

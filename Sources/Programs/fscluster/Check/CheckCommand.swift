@@ -64,11 +64,18 @@ struct CheckCommand: ParsableCommand {
     let configuration = try connection.clientConfiguration()
     let cluster = try Cluster(configuration)
     if let dropStorage { return try drop(dropStorage, on: cluster) }
-    let result = try SnapshotLease.withSnapshot(
-      of: cluster, configuration: configuration, seconds: Self.leaseSeconds, onFailure: {}
-    ) { (snapshot) throws(CommandError) in
-      // A node gives one transaction half of a request's time.
-      try check(at: snapshot, on: cluster, timeoutMilliseconds: UInt32(seconds * 2_000))
+    let result: CheckResult
+    do throws(CommandError) {
+      result = try SnapshotLease.withSnapshot(
+        of: cluster, configuration: configuration, seconds: Self.leaseSeconds, onFailure: {}
+      ) { (snapshot) throws(CommandError) in
+        // A node gives one transaction half of a request's time.
+        try check(at: snapshot, on: cluster, timeoutMilliseconds: UInt32(seconds * 2_000))
+      }
+    } catch {
+      // For the snapshot, the node advises a grant of fs_backup. That role can read all data, and still cannot check it.
+      guard error.message.hasPrefix("the request failed (403 ") else { throw error }
+      throw .failed(error.message, next: "Only a superuser can check the data.")
     }
     Console.out(json ? Console.json(result) : result.summary)
     if result.totals.problems > 0 { throw .silent(.degraded) }
