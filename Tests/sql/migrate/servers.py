@@ -22,7 +22,7 @@ POSTGRES = "PostgreSQL"
 FILESTORE = "FileStore"
 # Only a hang takes this long.
 TIMEOUT_SECONDS = 180
-NODE_SETTINGS = {"FILESTORED_BUSY_POLL": "off", "FILESTORED_CORES": "1", "FILESTORED_MEMORY": "1GiB"}
+NODE_SETTINGS = {"FILESTORED_BUSY_POLL": "off", "FILESTORED_CORES": "1", "FILESTORED_MEMORY": "1GiB", "FS_TEST_VALIDATION": "on"}
 SOURCE_SETTINGS = {"log_statement": "none", "autovacuum": "off", "full_page_writes": "off", "deadlock_timeout": "'100ms'", "log_line_prefix": "'%b: '"}
 
 
@@ -195,10 +195,12 @@ class Servers(contextlib.ExitStack):
         return {(shard, replica["term"]) for replicas in self.cluster.replicas(1).values() for shard, replica in replicas.items()}
 
     def damage(self):
-        """Returns the problems that `fscluster check` finds."""
+        """Returns the problems that `fscluster check` finds, and the objects that it could not check for another reason than rights."""
         command = [FSCLUSTER, "check", "--json", "--directory", self.cluster.path]
         report = wait_until(lambda: subprocess.run(command, capture_output=True, timeout=TIMEOUT_SECONDS).stdout, "fscluster check has a result")
-        return json.loads(report)["problems"]
+        result = json.loads(report)
+        unchecked = [note for note in result["notes"] if note["kind"] == "unchecked"]
+        return result["problems"] + [note for note in unchecked if not re.search("would give role|permission denied", note["message"])]
 
     @contextlib.contextmanager
     def restored(self, name):
