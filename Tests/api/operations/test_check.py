@@ -640,6 +640,13 @@ class Rights(Case):
         self.eve.execute(problems[0]["statement"])
         self.assert_repaired_by_statements(problems[1:])
 
+    def test_a_remedy_does_not_let_a_role_exhaust_another_s_sequence(self):
+        self.sql("create sequence s")
+        self.eve.execute("create table t (id bigint default nextval('s')); insert into t values (9223372036854775807)")
+        [problem] = self.check(code=3)["problems"]
+        self.assertEqual(problem.get("role"), "eve")
+        self.assertRaises(psycopg.errors.InsufficientPrivilege, self.eve.execute, problem["statement"])
+
     def test_a_stored_problem_stays_while_its_table_cannot_be_checked(self):
         def damaged():
             return [one["table"] for one in self.client.call("GET", "/v1/check").json["damaged"] if one["database"] == self.name]

@@ -13,7 +13,7 @@ struct CheckResult: Encodable {
     /// The SQL or the shell command that performs the remedy, if there is one.
     var statement: String?
     var command: String?
-    /// The role as which the statement must run, because it calls that role's code.
+    /// The role as which the statement must run, because that role has chosen what it does.
     var role: String?
     /// The number of rows or entries, and the first of them.
     var count: Int

@@ -36,7 +36,7 @@ package struct IntegrityProblem: Codable {
   /// SQL that performs the remedy in `database`, unless the operator has to choose the right values. A superuser runs it,
   /// so it must find no function or type through the search path.
   var statement: String?
-  /// Set if the statement would run a user's code with the rights of its caller. It must then run in a session of this role.
+  /// Set if the statement would give the rights of its caller to a user's code or values. It must then run in a session of this role.
   var role: String?
   /// The number of rows or entries that have the problem, and descriptions of the first of them.
   var count = 0

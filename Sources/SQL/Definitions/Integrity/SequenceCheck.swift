@@ -107,6 +107,13 @@ struct SequenceCheck {
         + "\"\(layout.table.column(extreme.column).name)\" already has.",
       remedy: "Advance the sequence, or an insert may get a value that is in use.",
       statement: "SELECT pg_catalog.setval(\(name), \(value));")
+    // Any role can name any sequence in a default, and could have a superuser exhaust that sequence.
+    if sequence.owner != layout.table.owner {
+      problem.role = layout.table.owner
+      problem.remedy =
+        "The sequence belongs to the role \"\(sequence.owner)\", and may serve other tables. If the value is right, "
+        + "advance the sequence as the table's owner \"\(layout.table.owner)\"."
+    }
     problem.count = 1
     problem.rows = [names.describe(row, in: layout)]
     return problem
