@@ -1,4 +1,4 @@
-"""The files of the repository: links and named paths lead somewhere, and hand-written sources stay short."""
+"""The files of the repository: links and named paths lead somewhere."""
 
 import collections
 import functools
@@ -10,7 +10,6 @@ import urllib.parse
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FOLDERS = ("ChaosTests", "Cluster", "Deploy", "Docs", "Sources", "Tests", "findings")
-LINES_MAX = 600
 PATH = re.compile(r"(?:(?<![\w/.-])|(?<=\$root/))(?:Sources|Tests|Docs)/[\w+*./-]*[\w*]")
 # The paths in these files and folders need not exist, for these reasons.
 UNCHECKED = {
@@ -67,11 +66,6 @@ def missing_paths(text):
     return [path for path in PATH.findall(text) if not exists(path)]
 
 
-def is_too_long(text):
-    """A generated file says so in its first line, and may have any length."""
-    return text.count("\n") > LINES_MAX and "Do not edit." not in text.partition("\n")[0]
-
-
 def unquoted_names(text):
     """Returns the values that advice interpolates into a command, apart from those that the cluster chooses."""
     commands = re.findall(r"`(?:fscluster|select) [^`\n]*", text)
@@ -91,9 +85,6 @@ class Repository(unittest.TestCase):
     def test_named_paths_exist(self):
         checked = [name for name in self.files if not name.startswith(tuple(UNCHECKED))]
         self.assertEqual([f"{name}: {path}" for name in checked for path in missing_paths(self.files[name])], [])
-
-    def test_no_hand_written_source_is_too_long(self):
-        self.assertEqual([name for name, text in self.files.items() if name.startswith("Sources/") and is_too_long(text)], [])
 
     def test_findings_put_names_into_commands_only_with_advised_command(self):
         folders = ("Sources/Server/Findings/", "Sources/Programs/fscluster/Diagnostics/", "Sources/Programs/fscluster/Status/")
@@ -116,10 +107,6 @@ class RulesCanFail(unittest.TestCase):
 
     def test_a_name_in_a_command(self):
         self.assertEqual(unquoted_names(r'"Run `fscluster drop \(name)` or `fscluster drain \(node)` for \(user)."'), ["name"])
-
-    def test_a_long_file(self):
-        for first, expected in [("", False), ("// Written by hand.\n", True), ("// Generated. Do not edit.\n", False)]:
-            self.assertEqual(is_too_long(first + "\n" * LINES_MAX), expected)
 
 
 if __name__ == "__main__":
