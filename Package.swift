@@ -223,7 +223,7 @@ let package = Package(
 
     // Server, client and simulator
     target("FSFindings", [], cold),
-    .target(name: "FSCConsole", path: folder("FSCConsole"), exclude: ["Static"]),
+    .target(name: "FSCConsole", path: "Sources/Console", exclude: ["Static"]),
     target(
       "FSServer",
       [

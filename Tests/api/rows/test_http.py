@@ -346,7 +346,7 @@ class SharedConnections(Case):
 
 
 class ConsoleFiles(Case):
-    STATIC = pathlib.Path(__file__).resolve().parents[3] / "Sources/C/Console/Static"
+    STATIC = pathlib.Path(__file__).resolve().parents[3] / "Sources/Console/Static"
     TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
 
     def test_every_file_is_served_as_it_is_in_the_tree_without_credentials(self):

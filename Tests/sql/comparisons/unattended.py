@@ -34,7 +34,7 @@ SHADOWS = (
     ("has_table_privilege", "oid, text", "bool"), ("=", "oid, oid", "bool"), ("=", "oid, int", "bool"), ("=", "name, name", "bool"),
     ("=", "name, text", "bool"), ("=", "text, text", "bool"), ("<>", "name, name", "bool"), ("<>", "text, text", "bool"),
     ("!~", "name, text", "bool"), ("~", "name, text", "bool"), (">", "smallint, int", "bool"))
-CONSOLE = pathlib.Path(__file__).resolve().parents[3] / "Sources/C/Console/Static"
+CONSOLE = pathlib.Path(__file__).resolve().parents[3] / "Sources/Console/Static"
 
 
 def shadows():

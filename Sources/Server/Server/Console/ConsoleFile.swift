@@ -2,7 +2,7 @@ import FSCConsole
 import FSTransport
 import Glibc
 
-/// A static file of the web console, from Sources/C/Console/Static. The files contain nothing about the cluster, so they
+/// A static file of the web console, from Sources/Console/Static. The files contain nothing about the cluster, so they
 /// are served without authentication.
 struct ConsoleFile {
   let contentType: StaticString
