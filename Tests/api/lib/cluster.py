@@ -1,4 +1,7 @@
-"""A cluster of three real nodes for one test run, with a client that records every error code it sees."""
+"""Clusters of real nodes on this machine, for all tests and measurements that are written in Python.
+
+FILESTORED and FSCLUSTER name the programs. By default, filestored is beside fscluster, and that is in .build/release.
+"""
 
 import base64
 import contextlib
@@ -10,14 +13,47 @@ import random
 import shutil
 import signal
 import socket
+import ssl
 import subprocess
 import tempfile
 import time
+import urllib.error
+import urllib.request
 
 import constants
 
-FILESTORED = os.environ["FILESTORED"]
-FSCLUSTER = os.environ["FSCLUSTER"]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+FSCLUSTER = os.path.abspath(os.environ.get("FSCLUSTER") or ROOT / ".build/release/fscluster")
+FILESTORED = os.path.abspath(os.environ.get("FILESTORED") or pathlib.Path(FSCLUSTER).with_name("filestored"))
+# Tests of upgrades patch the two variables above, but not these.
+CURRENT_FILESTORED = FILESTORED
+CURRENT_FSCLUSTER = FSCLUSTER
+
+
+class NotReady(Exception):
+    """A server has not reached the state that was waited for."""
+
+
+def retry(what, attempt, seconds=120):
+    """Returns the first true result of `attempt`, which may raise `OSError`. Raises `NotReady` with the last error after `seconds`."""
+    deadline = time.monotonic() + seconds
+    cause = "no error"
+    while time.monotonic() < deadline:
+        try:
+            if result := attempt():
+                return result
+        except urllib.error.HTTPError as error:
+            cause = error.read().decode()
+        except OSError as error:
+            cause = error
+        time.sleep(0.05)
+    raise NotReady(f"could not {what}: {cause}")
+
+
+def libpq_variables(settings):
+    """Returns the environment variables that stand for libpq's connection parameters."""
+    names = {"dbname": "database"}
+    return {f"PG{names.get(name, name).upper()}": str(value) for name, value in settings.items()}
 
 
 def free_ports(count):
@@ -69,57 +105,63 @@ class Response:
         return self.json["code"] if self.status >= 400 else None
 
 
-class Cluster:
-    """Three nodes on 127.0.0.1, or one for each of `ports`, created by `fscluster init` and run by `filestored`.
+class LocalCluster:
+    """Three nodes on 127.0.0.1, or one for each of `ports`, created by `fscluster init` and run by `filestored`. Nodes are numbered from 1.
 
-    `launcher` is a command that runs the nodes in the network namespace that has `host`.
+    Measurements use this class, whose nodes have their default settings. Tests use `Cluster`.
 
-    `destroy` checks the data of a healthy cluster. A test that damages data on purpose sets `is_damaged`.
+    launcher    a command that executes the nodes, for example in the network namespace that has `host`
+    is_secure   whether the nodes use TLS
+    arguments   further arguments of each node
+    programs    the paths of filestored and fscluster, instead of FILESTORED and FSCLUSTER
+    directory   an existing directory that the caller removes. A cluster that is already in it is used again, and needs the same `ports`
     """
 
     host = "127.0.0.1"
     launcher = ()
-    is_damaged = False
+    is_secure = True
 
-    def __init__(self, name="api", ports=None, host=host, launcher=launcher):
+    def __init__(self, name, ports=None, host=host, launcher=launcher, *, is_secure=is_secure, arguments=(), programs=None, directory=None):
         self.host = host
         self.launcher = launcher
-        self.directory = tempfile.mkdtemp(prefix="filestore-api-")
+        self.is_secure = is_secure
+        self.arguments = arguments
+        self._programs = programs
+        self.directory = directory or tempfile.mkdtemp(prefix="filestore-api-")
         self.path = os.path.join(self.directory, "cluster")
         self.ports = ports or free_ports(3)
-        arguments = [FSCLUSTER, "init", "--name", name]
-        for port in self.ports:
-            arguments += ["--node", f"{host}:{port}"]
-        subprocess.run(arguments + [self.path], check=True, stdout=subprocess.DEVNULL)
         self.processes = {}
         # Per-node settings, as environment variables.
         self.settings = {}
-        self.id = self._cluster_id()
-        self.token = self.make_token("admin")
+        if not os.path.exists(self.path):
+            addresses = [word for port in self.ports for word in ("--node", f"{host}:{port}")]
+            self.run_fscluster("init", "--name", name, *addresses, *([] if is_secure else ["--insecure"]))
+        self.token = self._admin_token()
 
-    def _cluster_id(self):
-        text = subprocess.run(
-            ["openssl", "x509", "-in", f"{self.path}/n1/node.pem", "-noout", "-ext", "subjectAltName"],
-            check=True, capture_output=True, text=True).stdout
-        return text.split("filestore://")[1].split("/")[0]
+    def _program_paths(self):
+        """A test may patch this module's variables while a cluster exists, so they are read each time."""
+        return self._programs or (FILESTORED, FSCLUSTER)
+
+    def run_fscluster(self, *arguments):
+        """Returns the output of a command for this cluster. Raises `CalledProcessError` if it fails."""
+        _, fscluster = self._program_paths()
+        return subprocess.run([fscluster, *arguments, "--directory", self.path], check=True, stdout=subprocess.PIPE, text=True).stdout
+
+    def _admin_token(self):
+        return self.run_fscluster("token", "--user", "admin").strip()
 
     # -- processes
 
-    def start(self, *nodes):
-        for node in nodes or (1, 2, 3):
-            log = open(f"{self.path}/n{node}/out", "ab")
-            variables = constants.environment(self.path, {"FILESTORED_HISTORY_RETENTION": "1m", **self.settings.get(node, {})})
-            self.processes[node] = subprocess.Popen(
-                [*self.launcher, FILESTORED, "--config", "config.yaml"], env=variables, cwd=f"{self.path}/n{node}", stdout=log, stderr=log)
-            log.close()
+    def _variables(self, node):
+        return {**os.environ, **self.settings.get(node, {})}
 
-    def prepare(self):
-        """Creates and registers another node without starting it or making it a member. Returns its number."""
-        self.ports.append(free_ports(1)[0])
-        subprocess.run(
-            [FSCLUSTER, "join", "--prepare", "--name", f"n{len(self.ports)}", "--directory", self.path, "--address",
-             f"127.0.0.1:{self.ports[-1]}"], check=True, stdout=subprocess.DEVNULL)
-        return len(self.ports)
+    def start(self, *nodes):
+        """Starts these nodes, or all of them, and does not wait."""
+        filestored, _ = self._program_paths()
+        command = [*self.launcher, filestored, "--config", "config.yaml", *self.arguments]
+        for node in nodes or range(1, len(self.ports) + 1):
+            with open(self.log_path(node), "ab") as log:
+                self.processes[node] = subprocess.Popen(command, env=self._variables(node), cwd=f"{self.path}/n{node}", stdout=log, stderr=log)
 
     def stop(self, node, number=signal.SIGTERM, wait=True):
         process = self.processes[node]
@@ -145,6 +187,86 @@ class Cluster:
 
     def resume(self, node):
         self.processes[node].send_signal(signal.SIGCONT)
+
+    def log_path(self, node):
+        return f"{self.path}/n{node}/out"
+
+    def log_end(self, node, lines=20):
+        with open(self.log_path(node)) as log:
+            return "".join(log.readlines()[-lines:])
+
+    # -- clients
+
+    def url(self, node, path):
+        return f"{'https' if self.is_secure else 'http'}://{self.host}:{self.ports[node - 1]}{path}"
+
+    @functools.cached_property
+    def _opener(self):
+        context = ssl.create_default_context(cafile=f"{self.path}/ca/nodes.pem") if self.is_secure else None
+        return urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
+
+    def fetch(self, path, body=None, node=1, seconds=60):
+        """Sends a GET, or a POST of `body` as JSON, over HTTP/1.1, and returns the text of the response. Raises `OSError`, also for an error status."""
+        headers = {"authorization": f"Bearer {self.token}", "content-type": "application/json"}
+        data = None if body is None else json.dumps(body).encode()
+        with self._opener.open(urllib.request.Request(self.url(node, path), data, headers), timeout=seconds) as response:
+            return response.read().decode()
+
+    def sql_settings(self, node=1):
+        """Returns libpq's connection parameters for one node."""
+        security = {"sslmode": "verify-full", "sslrootcert": f"{self.path}/ca/nodes.pem"} if self.is_secure else {"sslmode": "disable"}
+        return {"host": self.host, "port": self.ports[node - 1], "user": "admin", "password": self.token, "dbname": "filestore", **security}
+
+    def sql_environment(self, node=1):
+        """Returns an environment with only PATH and the variables with which libpq's programs connect to one node."""
+        return {"PATH": os.environ["PATH"], **libpq_variables(self.sql_settings(node))}
+
+    def wait_for_sql(self, node=1, seconds=120):
+        """Waits until a node runs queries. Raises `NotReady`, with the end of its log, if it exits or takes too long."""
+        deadline = time.monotonic() + seconds
+        while subprocess.run(["psql", "-Xc", "select 1"], env=self.sql_environment(node), capture_output=True, check=False).returncode != 0:
+            if self.processes[node].poll() is not None or time.monotonic() > deadline:
+                raise NotReady(f"n{node} did not start. Its log:\n{self.log_end(node)}")
+            time.sleep(0.2)
+
+
+class Cluster(LocalCluster):
+    """A cluster for a test. Its nodes use TLS, keep history for a minute, and get the constants of the run (constants.py).
+
+    Its client records every error code that it sees.
+
+    `destroy` checks the data of a healthy cluster. A test that damages data on purpose sets `is_damaged`.
+    """
+
+    is_damaged = False
+
+    def __init__(self, name="api", ports=None, host=LocalCluster.host, launcher=()):
+        super().__init__(name, ports, host, launcher)
+
+    @functools.cached_property
+    def id(self):
+        text = subprocess.run(
+            ["openssl", "x509", "-in", f"{self.path}/n1/node.pem", "-noout", "-ext", "subjectAltName"],
+            check=True, capture_output=True, text=True).stdout
+        return text.split("filestore://")[1].split("/")[0]
+
+    def _admin_token(self):
+        return self.make_token("admin")
+
+    # -- processes
+
+    def _variables(self, node):
+        return constants.environment(self.path, {"FILESTORED_HISTORY_RETENTION": "1m", **self.settings.get(node, {})})
+
+    def start(self, *nodes):
+        """Starts these nodes, or the first three, and does not wait."""
+        super().start(*(nodes or (1, 2, 3)))
+
+    def prepare(self):
+        """Creates and registers another node without starting it or making it a member. Returns its number."""
+        self.ports.append(free_ports(1)[0])
+        self.run_fscluster("join", "--prepare", "--name", f"n{len(self.ports)}", "--address", f"127.0.0.1:{self.ports[-1]}")
+        return len(self.ports)
 
     def _save_coverage(self):
         """Stops the nodes cleanly, because a killed process writes no profile."""
@@ -177,13 +299,13 @@ class Cluster:
     def _fscluster(self, *arguments, seconds):
         """Runs this release's program. Returns None if it takes too long."""
         with contextlib.suppress(subprocess.TimeoutExpired):
-            command = [os.environ["FSCLUSTER"], *arguments, "--directory", self.path]
+            command = [CURRENT_FSCLUSTER, *arguments, "--directory", self.path]
             return subprocess.run(command, capture_output=True, text=True, timeout=seconds)
 
     def _find_damage(self):
         """Returns the problems that `fscluster check` finds, if the cluster is healthy and all of its nodes run this release."""
         processes = self.processes.values()
-        if self.is_damaged or not processes or any(one.poll() is not None or os.environ["FILESTORED"] not in one.args for one in processes):
+        if self.is_damaged or not processes or any(one.poll() is not None or CURRENT_FILESTORED not in one.args for one in processes):
             return []
         status = self._fscluster("status", seconds=10)
         if status is None or status.returncode != 0:
@@ -209,10 +331,6 @@ class Cluster:
                 self.wait(lambda: self.http1(node, "/readyz")[0] == 200, f"n{node} is ready", seconds)
             except AssertionError as error:
                 raise AssertionError(f"{error}; /readyz returns {self.http1(node, '/readyz')}; its log:\n{self.log_end(node)}") from None
-
-    def log_end(self, node, lines=20):
-        with open(f"{self.path}/n{node}/out") as log:
-            return "".join(log.readlines()[-lines:])
 
     def wait(self, condition, what, seconds=60, pause=0.05):
         end = time.monotonic() + seconds
@@ -321,9 +439,6 @@ class Cluster:
         return certificate, key, serial
 
     # -- requests
-
-    def url(self, node, path):
-        return f"https://{self.host}:{self.ports[node - 1]}{path}"
 
     def curl(self, *arguments, data=None):
         return subprocess.run(["curl", "-sS", "-g", "--path-as-is", *arguments], input=data, capture_output=True, timeout=60)

@@ -34,7 +34,6 @@ class NamedCluster(Cluster):
         self._write("nsswitch.conf", "hosts: files dns\n")
         nodes = [word for node in self.ips for word in ("--node", f"n{node}.test:{self.port}")]
         subprocess.run([FSCLUSTER, "init", "--name", "names", *nodes, self.path], check=True, stdout=subprocess.DEVNULL)
-        self.id = self._cluster_id()
         self.token = self.make_token("admin")
 
     def _write(self, name, text):

@@ -8,8 +8,7 @@ import psycopg
 
 def settings(cluster, node=1, **changes):
     """Returns libpq's connection parameters for one node."""
-    return {"host": cluster.host, "port": cluster.ports[node - 1], "user": "admin", "password": cluster.token, "dbname": "filestore",
-            "sslmode": "verify-full", "sslrootcert": f"{cluster.path}/ca/nodes.pem", **changes}
+    return {**cluster.sql_settings(node), **changes}
 
 
 def connection_string(cluster, node=1):
@@ -22,8 +21,7 @@ def connect(cluster, node=1, **changes):
 
 def environment(cluster, node=1):
     """Returns the environment in which libpq's programs connect to one node."""
-    names = {"dbname": "database"}
-    return {**os.environ, **{f"PG{names.get(name, name).upper()}": str(value) for name, value in settings(cluster, node).items()}}
+    return {**os.environ, **cluster.sql_environment(node)}
 
 
 def run(cluster, *command, node=1, data=None, timeout=900):

@@ -1,6 +1,6 @@
 """Runs PostgreSQL's isolation specs on PostgreSQL and on FileStore, and compares the results.  Tests/sql/isolation starts the servers.
 
-  isolation.py SOURCE-TREE REFERENCE-DSN FILESTORE-DSN [--only a,b] [--most N] [--restart COMMAND] [--report FILE] [--scores FILE [--record]]
+  isolation.py SOURCE-TREE REFERENCE-DSN FILESTORE-DSN [--only a,b] [--most N] [--report FILE] [--scores FILE [--record]]
 
 SOURCE-TREE is an unpacked PostgreSQL.  Both DSNs name a superuser.  The database isolation_db and the roles whose names start with
 regress are dropped first, on both servers.
@@ -29,18 +29,20 @@ import argparse
 import json
 import os
 import re
-import select
-import subprocess
 import sys
 import time
 from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from psycopg import OperationalError, pq
 from psycopg.conninfo import make_conninfo
 
-from regress import split
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+
+from connection import Connection  # noqa: E402
+from regress import split  # noqa: E402
 
 CLASSES = ["same", "waits", "conflict", "unsupported", "missed", "differs", "hang", "crash"]
 DATABASE = "isolation_db"
@@ -119,23 +121,18 @@ class Outcome:
         return wait + (f"{self.state} {self.message}" if self.state else str(self.results)[:1500])
 
 
-class Connection:
+class Client(Connection):
+    """A connection whose statements may wait. `outcome` is that of the running one."""
+
     def __init__(self, dsn, database=DATABASE):
         dsn = make_conninfo(dsn, dbname=database) if database else dsn
-        self.raw = pq.PGconn.connect(make_conninfo(dsn, connect_timeout=30).encode())
-        if self.raw.status != pq.ConnStatus.OK:
-            raise OperationalError(self.raw.error_message.decode())
-        self.raw.notice_handler = lambda _: None
-        self.pid, self.outcome = self.raw.backend_pid, None
-
-    @property
-    def is_open(self):
-        return self.raw.status == pq.ConnStatus.OK
+        super().__init__(make_conninfo(dsn, connect_timeout=30))
+        self.pid, self.outcome = self.connection.backend_pid, None
 
     def send(self, text, outcome):
         self.outcome = outcome
         if self.is_open:
-            self.raw.send_query(text.encode())
+            self.connection.send_query(text.encode())
 
     def finish(self, seconds):
         """Returns whether the statement has ended."""
@@ -143,12 +140,11 @@ class Connection:
         while self.outcome:
             if not self.is_open:
                 self.outcome.state, self.outcome.message, self.outcome = "08006", "the session has ended", None
-            elif self.raw.is_busy():
-                if not select.select([self.raw.socket], [], [], max(0, deadline - time.monotonic()))[0]:
-                    return False
-                with suppress(OperationalError):
-                    self.raw.consume_input()
-            elif (result := self.raw.get_result()) is None:
+            elif self.connection.is_busy():
+                with suppress(ConnectionError):
+                    if not self.wait_for_result(deadline - time.monotonic()):
+                        return False
+            elif (result := self.connection.get_result()) is None:
                 self.outcome = None
             elif result.status == pq.ExecStatus.FATAL_ERROR:
                 self.outcome.state = (result.error_field(pq.DiagnosticField.SQLSTATE) or b"08006").decode()
@@ -159,7 +155,7 @@ class Connection:
                 self.outcome.results.append(rows if result.nfields else (result.command_status or b"").decode())
         return True
 
-    def run(self, text):
+    def execute(self, text):
         outcome = Outcome()
         self.send(text, outcome)
         if not self.finish(10 * STEP_TIMEOUT):
@@ -167,7 +163,7 @@ class Connection:
         return outcome
 
     def rows(self, text):
-        outcome = self.run(text)
+        outcome = self.execute(text)
         return [outcome.state] if outcome.state else outcome.results[-1]
 
 
@@ -177,15 +173,15 @@ class Side:
 
     def start_afresh(self, spec):
         for connection in self.connections:
-            connection.raw.finish()
-        admin = Connection(self.dsn, None)
-        admin.run(f"drop database if exists {DATABASE} with (force)")
+            connection.close()
+        admin = Client(self.dsn, None)
+        admin.execute(f"drop database if exists {DATABASE} with (force)")
         for role in admin.rows("select rolname from pg_roles where rolname like 'regress%'"):
-            admin.run(f'drop role "{role}"')
-        if (made := admin.run(f"create database {DATABASE}")).state:
+            admin.execute(f'drop role "{role}"')
+        if (made := admin.execute(f"create database {DATABASE}")).state:
             sys.exit(f"cannot create the database: {made.message}")
-        admin.raw.finish()
-        self.connections = [Connection(self.dsn) for _ in range(len(spec.sessions) + 1)]
+        admin.close()
+        self.connections = [Client(self.dsn) for _ in range(len(spec.sessions) + 1)]
         self.control, *self.sessions = self.connections
 
     def adapt(self, text):
@@ -246,9 +242,9 @@ class Side:
                 if s not in done and not session.outcome:
                     done.add(s)
                     if spec.sessions[s].teardown:
-                        session.run(spec.sessions[s].teardown)
-                    if session.raw.transaction_status != pq.TransactionStatus.IDLE:
-                        session.run("rollback")
+                        session.execute(spec.sessions[s].teardown)
+                    if not session.is_idle:
+                        session.execute("rollback")
             if time.monotonic() > deadline:
                 raise TimeoutError("a wait does not end")
 
@@ -257,7 +253,7 @@ class Side:
                                    "and relkind = 'r' and relname !~ '_pid$'")
         if not tables:
             return Outcome()
-        return self.control.run(" union all ".join(
+        return self.control.execute(" union all ".join(
             f"(select '{t}', case when count(*) > 40 then md5(string_agg(r, ' ' order by r collate \"C\")) else "
             f"string_agg(r, ' ' order by r collate \"C\") end from (select left(row(t.*)::text, 200) r from {t} t) rows)" for t in tables))
 
@@ -266,17 +262,17 @@ class Side:
         outcomes = [Outcome(began=position) for position in range(len(names))]
         setups = [(self.control, ";\n".join(block)) for block in spec.setup]
         for connection, text in setups + [(c, s.setup) for c, s in zip(self.sessions, spec.sessions)]:
-            if text.strip() and (failed := connection.run(self.adapt(text))).state:
+            if text.strip() and (failed := connection.execute(self.adapt(text))).state:
                 self.start_afresh(spec)
                 return outcomes + [failed]
         try:
             self.play(spec, names, outcomes, expected)
             outcomes.append(self.contents())
-            is_clean = not self.control.run(spec.teardown).state
+            is_clean = not self.control.execute(spec.teardown).state
         except TimeoutError as error:
             outcomes, is_clean = outcomes[:len(names)] + [Outcome("hang", str(error))], False
         if not self.control.is_open:
-            raise OperationalError("the server has closed a session that ran no step")
+            raise ConnectionError("the server has closed a session that ran no step")
         if not is_clean or not all(session.is_open for session in self.sessions):
             self.start_afresh(spec)
         return outcomes
@@ -285,13 +281,13 @@ class Side:
 def reduce_setup(spec, subject):
     """Leaves out what FileStore refuses, and returns the errors."""
     subject.start_afresh(spec)
-    is_whole = not any(subject.control.run(";\n".join(block)).state for block in spec.setup)
+    is_whole = not any(subject.control.execute(";\n".join(block)).state for block in spec.setup)
     subject.start_afresh(spec)
     if is_whole:
         return []
     errors = []
     for block in spec.setup:
-        outcomes = [subject.control.run(statement) for statement in block]
+        outcomes = [subject.control.execute(statement) for statement in block]
         errors += [str(outcome) for outcome in outcomes if outcome.state]
         block[:] = [statement for statement, outcome in zip(block, outcomes) if not outcome.state]
     spec.teardown = "drop schema public cascade; create schema public; grant all on schema public to public"
@@ -338,10 +334,10 @@ def run_spec(name, spec, reference, subject, options, report):
         try:
             actual = subject.permutation(spec, names, expected)
             verdict = classify(expected, actual, bool(left_out))
-        except OperationalError as error:
+        except (ConnectionError, OperationalError) as error:
             actual, verdict = [Outcome() for _ in names] + [Outcome("crash", str(error))], "crash"
             if options.restart:
-                subprocess.run(options.restart, shell=True, check=True, stdout=subprocess.DEVNULL)
+                options.restart()
             subject.start_afresh(spec)
         counts[verdict] += 1
         if verdict != "same":
@@ -386,17 +382,17 @@ def record_scores(specs, path):
         scores.write("{\n" + ",\n".join(f"  {json.dumps(name)}: {json.dumps(recorded[name])}" for name in sorted(recorded)) + "\n}\n")
 
 
-def main():
+def main(arguments=None, restart=None):
+    """`restart` is a function that starts FileStore again, with its data, and waits for it."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     for positional in ("source", "reference", "filestore"):
         parser.add_argument(positional)
     parser.add_argument("--only", help="specs, separated by commas")
     parser.add_argument("--most", type=int, default=PERMUTATIONS_MAX, help="permutations of one spec, evenly spread")
-    parser.add_argument("--restart", help="a shell command that starts FileStore again, with its data, and waits for it")
     parser.add_argument("--report", default=os.devnull)
     parser.add_argument("--scores", help="the file with the recorded scores")
     parser.add_argument("--record", action="store_true", help="replace the recorded scores")
-    options = parser.parse_args()
+    options = parser.parse_args(arguments, argparse.Namespace(restart=restart))
     is_scored = options.scores and options.most == PERMUTATIONS_MAX
     if options.record and not is_scored:
         parser.error("--record needs --scores, and a run without --most")

@@ -1,6 +1,6 @@
 """Runs PostgreSQL's regression files on PostgreSQL and on FileStore, and compares the results.  Tests/sql/regress starts the servers.
 
-  regress.py SOURCE-TREE REFERENCE-DSN FILESTORE-DSN [--only a,b] [--adapt] [--restart COMMAND] [--json FILE] [--scores FILE [--record]]
+  regress.py SOURCE-TREE REFERENCE-DSN FILESTORE-DSN [--only a,b] [--adapt] [--json FILE] [--scores FILE [--record]]
 
 SOURCE-TREE is an unpacked PostgreSQL 15 or 17 (`apt-get source postgresql-15`), of the reference's version.  Both DSNs name a superuser, best one with the same
 name on both sides.  Use a PostgreSQL of your own: the files create roles and lock shared catalogs.  Databases and roles whose
@@ -38,15 +38,18 @@ import argparse
 import json
 import os
 import re
-import select
-import subprocess
 import sys
 import time
 from collections import Counter
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from psycopg import OperationalError, pq
 from psycopg.conninfo import make_conninfo
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+
+from connection import Connection  # noqa: E402
 
 FILES_OF_15 = """
 boolean char varchar text int2 int4 int8 float4 float8 bit numeric uuid enum money rangetypes
@@ -173,15 +176,17 @@ class Side:
     """One session.  The shadow shares a server with the whole, so its roles and its database are spelt differently."""
 
     def __init__(self, dsn, seconds, prefix="regress_"):
-        self.dsn, self.seconds, self.prefix, self.connection = dsn, seconds, prefix, None
+        self.dsn, self.seconds, self.prefix, self.session = dsn, seconds, prefix, None
+
+    @property
+    def connection(self):
+        return self.session.connection
 
     def connect(self, database=DATABASE):
-        if self.connection:
-            self.connection.finish()
+        if self.session:
+            self.session.close()
         dsn = make_conninfo(self.dsn, dbname=database.replace("regress_", self.prefix)) if database else self.dsn
-        self.connection = pq.PGconn.connect(make_conninfo(dsn, connect_timeout=20, client_encoding="UTF8").encode())
-        if self.connection.status != pq.ConnStatus.OK:
-            raise OperationalError(self.connection.error_message.decode())
+        self.session = Connection(make_conninfo(dsn, connect_timeout=20, client_encoding="UTF8"))
         self.run(f"set statement_timeout = '{self.seconds}s'; set timezone = 'America/Los_Angeles'")
 
     def start_afresh(self):
@@ -209,15 +214,13 @@ class Side:
         try:
             connection.send_query(text.replace("regress_", self.prefix).encode())
             while True:
-                while connection.is_busy():
-                    if not select.select([connection.socket], [], [], max(0, deadline - time.monotonic()))[0]:
-                        return Outcome("hang", "no answer, and statement_timeout had no effect")
-                    connection.consume_input()
+                if not self.session.wait_for_result(deadline - time.monotonic()):
+                    return Outcome("hang", "no answer, and statement_timeout had no effect")
                 result = connection.get_result()
                 if result is None:
                     break
                 self.take(result, outcome, data)
-        except OperationalError as error:
+        except (ConnectionError, OperationalError) as error:
             return Outcome("crash", str(error))
         return outcome if connection.status == pq.ConnStatus.OK else Outcome("crash", outcome.message)
 
@@ -298,12 +301,12 @@ class Run:
         try:
             probe.connect()
             alive = not probe.run("select 1").state
-        except OperationalError:
+        except ConnectionError:
             alive = False
         if not alive:
             if not self.options.restart:
-                sys.exit("FileStore is down, and there is no --restart")
-            subprocess.run(self.options.restart, shell=True, check=True, stdout=subprocess.DEVNULL)
+                sys.exit("FileStore is down")
+            self.options.restart()
         self.open_session([self.shadow, self.subject])
 
     def await_reference(self):
@@ -313,7 +316,7 @@ class Run:
             time.sleep(0.5)
             try:
                 return self.open_session(self.sides)
-            except OperationalError:
+            except ConnectionError:
                 if time.monotonic() > deadline:
                     raise
 
@@ -457,18 +460,18 @@ def record_scores(files, path):
         scores.write("\n")
 
 
-def main():
+def main(arguments=None, restart=None):
+    """`restart` is a function that starts FileStore again, with its data, and waits for it."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     for positional in ("source", "reference", "filestore"):
         parser.add_argument(positional)
     parser.add_argument("--only", help="files, separated by commas")
     parser.add_argument("--adapt", action="store_true")
-    parser.add_argument("--restart", help="a shell command that starts FileStore again, with its data, and waits for it")
     parser.add_argument("--seconds", type=int, default=20, help="FileStore's statement_timeout")
     parser.add_argument("--json")
     parser.add_argument("--scores", help="the file with the recorded scores")
     parser.add_argument("--record", action="store_true", help="replace the recorded scores")
-    options = parser.parse_args()
+    options = parser.parse_args(arguments, argparse.Namespace(restart=restart))
     is_scored = options.scores and not options.only and not options.adapt
     if options.record and not is_scored:
         parser.error("--record needs --scores, and a run of all files without --adapt")

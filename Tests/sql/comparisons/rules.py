@@ -5,7 +5,7 @@ Each statement runs with all rules on. `EXPLAIN (RULES)` validates its plan, and
 with one of those rules off, and with all rules off. Exits with 1 if a result differs, if a form never succeeds, or, unless --only is
 given, if a rule is never reached.
 
-It starts one node and a PostgreSQL. FSCLUSTER names the program, by default that of .build/release.
+It starts one node and a PostgreSQL. FILESTORED and FSCLUSTER name the programs, by default those of .build/release.
 """
 
 import argparse
@@ -13,21 +13,20 @@ import collections
 import contextlib
 import fnmatch
 import importlib
-import os
 import pkgutil
 import re
-import socket
-import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
 
-sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "generators")]
+sys.path += [str(Path(__file__).resolve().parents[2] / folder) for folder in ("api/lib", "sql/lib", "sql/generators")]
 
 import differential  # noqa: E402
+import postgres  # noqa: E402
 import reference  # noqa: E402
 import rule_forms  # noqa: E402
+from cluster import LocalCluster, free_ports  # noqa: E402
 from psycopg import pq  # noqa: E402
 
 MODULES = [importlib.import_module(f"rule_forms.{module.name}") for module in pkgutil.iter_modules(rule_forms.__path__)]
@@ -160,22 +159,17 @@ def compare(server, postgres, seed, count, only="*", reaches_all=True, layout=la
 
 def start_node(stack):
     """Starts a cluster of one node, and returns its connection string. The end of its log is printed after an exception."""
-    def fscluster(*arguments):
-        program = os.environ.get("FSCLUSTER", ".build/release/fscluster")
-        return subprocess.run([program, *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
-
     def print_log(exception, *_):
-        for path in Path(directory).glob("n1/*.log") if exception else []:
-            print(path.read_text(errors="replace")[-3000:])
+        if exception:
+            print(cluster.log_end(1))
 
-    directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="filestore-rules-")) + "/cluster"
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        port = listener.getsockname()[1]
-    fscluster("init", "--insecure", "--node", f"127.0.0.1:{port}", directory)
-    stack.callback(fscluster, "stop", "--directory", directory)
+    directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="filestore-rules-"))
+    cluster = LocalCluster("rules", free_ports(1), is_secure=False, directory=directory)
+    cluster.start()
+    stack.callback(cluster.kill_all)
     stack.push(print_log)
-    fscluster("start", "--directory", directory)
-    return f"host=127.0.0.1 port={port} user=admin password={fscluster('token', '--user', 'admin', '--directory', directory)} dbname=filestore"
+    cluster.wait_for_sql()
+    return postgres.connection_string(cluster)
 
 
 def main():

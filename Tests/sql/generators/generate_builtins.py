@@ -10,7 +10,7 @@ import contextlib
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+sys.path += [str(Path(__file__).resolve().parents[2] / folder) for folder in ("api/lib", "sql/lib")]
 
 import reference  # noqa: E402
 from connection import Connection  # noqa: E402

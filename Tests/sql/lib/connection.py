@@ -1,8 +1,10 @@
 """A thin libpq connection that returns results as the server sent them, for comparing two servers."""
 
+import select
+import time
 from dataclasses import dataclass, field
 
-from psycopg import postgres, pq
+from psycopg import OperationalError, postgres, pq
 
 ARRAYS = {info.array_oid for info in postgres.types}
 
@@ -51,7 +53,7 @@ def decoded(result, binary=False):
 class Connection:
     def __init__(self, settings):
         self.connection = pq.PGconn.connect(settings.encode())
-        if self.connection.status != pq.ConnStatus.OK:
+        if not self.is_open:
             raise ConnectionError(self.connection.error_message.decode())
         self.connection.notice_handler = lambda notice: None
 
@@ -60,9 +62,28 @@ class Connection:
         """Whether the session is outside a transaction block."""
         return self.connection.transaction_status == pq.TransactionStatus.IDLE
 
+    @property
+    def is_open(self):
+        return self.connection.status == pq.ConnStatus.OK
+
+    def close(self):
+        self.connection.finish()
+
+    def wait_for_result(self, seconds):
+        """Returns whether the next result of a statement that was sent asynchronously has arrived in time. Raises `ConnectionError`."""
+        deadline = time.monotonic() + seconds
+        try:
+            while self.connection.is_busy():
+                if not select.select([self.connection.socket], [], [], max(0, deadline - time.monotonic()))[0]:
+                    return False
+                self.connection.consume_input()
+        except OperationalError as error:
+            raise ConnectionError(f"the connection was lost: {error}") from error
+        return True
+
     def run(self, statement, binary=False, copy_data=b"", parameters=()):
         """Runs a statement. Values are text, or hexadecimal digits with `binary`; NULL is None."""
-        if self.connection.status != pq.ConnStatus.OK:
+        if not self.is_open:
             raise ConnectionError(f"the connection was lost before: {statement}")
         text = statement.encode()
         if binary or parameters:
@@ -74,7 +95,7 @@ class Connection:
             self.connection.put_copy_data(copy_data)
             self.connection.put_copy_end()
             *_, result = iter(self.connection.get_result, None)
-        if self.connection.status != pq.ConnStatus.OK:
+        if not self.is_open:
             raise ConnectionError(f"the connection was lost in: {statement}")
         return decoded(result, binary)
 

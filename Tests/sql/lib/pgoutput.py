@@ -98,9 +98,6 @@ class Stream(Connection):
         super().__init__(settings + " replication=database")
         self.decoder = Decoder()
 
-    def close(self):
-        self.connection.finish()
-
     def create_slot(self, name, options="(SNAPSHOT 'nothing')", temporary=""):
         """Returns the consistent point and the snapshot's name."""
         (row,) = self.require(f"CREATE_REPLICATION_SLOT {name} {temporary} LOGICAL pgoutput {options}").rows

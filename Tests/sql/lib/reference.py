@@ -1,11 +1,11 @@
 """A private PostgreSQL server to compare with."""
 
-import glob
 import os
-import shutil
+import shlex
 import subprocess
-import tempfile
 from pathlib import Path
+
+from postgres_server import DEBIAN_PROGRAMS, PostgresServer
 
 
 def programs_of(version):
@@ -15,7 +15,7 @@ def programs_of(version):
 
 def require_wal2json():
     """Installs Debian's package of that plugin for the server that `start` uses by default."""
-    home = Path(max(glob.glob("/usr/lib/postgresql/*/bin/initdb"))).parents[1]
+    home = Path(DEBIAN_PROGRAMS).parent
     if (home / "lib/wal2json.so").exists():
         return
     package = f"postgresql-{home.name}-wal2json"
@@ -26,23 +26,7 @@ def require_wal2json():
 
 
 def start(add_cleanup, port=None, options="", programs=None):
-    """Starts a server that listens only on a Unix socket, or on a port of the loopback interface, and returns its connection string.
-
-    Its superuser has the same name as FileStore's, because results contain that name.
-    """
-    programs = programs or os.path.dirname(max(glob.glob("/usr/lib/postgresql/*/bin/initdb")))
-    directory = tempfile.mkdtemp(prefix="filestore-postgres-")
-    add_cleanup(shutil.rmtree, directory)
-    # PostgreSQL refuses to run as root.
-    user = "postgres" if os.getuid() == 0 else None
-    if user:
-        shutil.chown(directory, user)
-
-    def run(program, *arguments):
-        subprocess.run([f"{programs}/{program}", "-D", "data", *arguments], user=user, cwd=directory, check=True, stdout=subprocess.DEVNULL)
-
-    run("initdb", "--locale=C.UTF-8", "--auth=trust", "--username=admin", "--no-sync")
-    address = f"127.0.0.1 -p {port}" if port else ""
-    run("pg_ctl", "start", "-l", "log", "-o", f"-c listen_addresses={address} -k {directory} -c timezone=UTC -c fsync=off -c jit=off {options}")
-    add_cleanup(run, "pg_ctl", "stop", "-m", "immediate")
-    return (f"host=127.0.0.1 port={port}" if port else f"host={directory}") + " user=admin dbname=postgres"
+    """Starts a server that listens only on a Unix socket, or on a port of the loopback interface, and returns its connection string."""
+    server = PostgresServer(add_cleanup, port, {"timezone": "UTC", "fsync": False, "jit": False}, programs, arguments=shlex.split(options))
+    server.start()
+    return server.connection_string()

@@ -64,9 +64,6 @@ class Session(Connection):
         self.payloads += [notification.extra.decode() for notification in iter(self.connection.notifies, None)]
         return self.payloads
 
-    def close(self):
-        self.connection.finish()
-
 
 class Site:
     """Three nodes whose leaders stay where they are put. New sessions and requests go to `node`."""

@@ -4,12 +4,17 @@ import contextlib
 import os
 import pathlib
 import re
-import socket
 import subprocess
 import sys
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.dont_write_bytecode = True
+sys.path.append(str(ROOT / "Tests/api/lib"))
+
+from cluster import FILESTORED, FSCLUSTER, LocalCluster, free_ports  # noqa: E402
+
+SETTINGS = ["--memory", "1GiB", "--cores", "1", "--busy-poll", "off", "--balance", "off", "--auto-analyze", "off", "--history-retention", "168h"]
 
 
 def run(*command, **options):
@@ -23,36 +28,23 @@ class Node:
     """A cluster of one node under callgrind."""
 
     def __init__(self, directory):
-        filestored, fscluster = (os.environ.get(name.upper(), ROOT / ".build/release" / name) for name in ("filestored", "fscluster"))
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            port = probe.getsockname()[1]
         self.directory = directory
-        cluster = directory / "cluster"
         # Debian 12's valgrind cannot read the debug information.
-        run("objcopy", "--strip-debug", filestored, directory / "filestored")
-        run(fscluster, "init", "--insecure", "--node", f"127.0.0.1:{port}", cluster)
-        self.environment = {
-            "PATH": os.environ["PATH"], "PGHOST": "127.0.0.1", "PGPORT": str(port), "PGUSER": "admin", "PGDATABASE": "filestore",
-            "PGPASSWORD": run(fscluster, "token", "--user", "admin", "--directory", cluster).strip(),
-            "PGOPTIONS": "-c enable_result_cache=off"}
-        with (directory / "log").open("w") as log:
-            self.process = subprocess.Popen(
-                ["valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={directory}/profile", directory / "filestored",
-                 "--config", "config.yaml", "--memory", "1GiB", "--cores", "1", "--busy-poll", "off", "--balance", "off",
-                 "--auto-analyze", "off", "--history-retention", "168h"],
-                cwd=cluster / "n1", env={"PATH": os.environ["PATH"], "FILESTORE_IO_URING": "off"}, stdout=log, stderr=log)
+        run("objcopy", "--strip-debug", FILESTORED, directory / "filestored")
+        # The variables of a test run, such as FS_TEST_VALIDATION, would change the counts.
+        launcher = ["env", "--ignore-environment", f"PATH={os.environ['PATH']}", "FILESTORE_IO_URING=off",
+                    "valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={directory}/profile"]
+        self.cluster = LocalCluster("counted", free_ports(1), launcher=launcher, is_secure=False, arguments=SETTINGS,
+                                    programs=(directory / "filestored", FSCLUSTER), directory=directory)
+        self.environment = {**self.cluster.sql_environment(), "PGOPTIONS": "-c enable_result_cache=off"}
+        self.cluster.start()
+        self.process = self.cluster.processes[1]
 
     def wait_until_ready(self):
-        deadline = time.monotonic() + 600
-        while subprocess.run(["psql", "-Xc", "select 1"], env=self.environment, capture_output=True, check=False).returncode != 0:
-            if self.process.poll() is not None or time.monotonic() > deadline:
-                sys.exit("the node did not start:\n" + (self.directory / "log").read_text()[-1500:])
-            time.sleep(0.5)
+        self.cluster.wait_for_sql(seconds=600)
 
     def stop(self):
-        self.process.kill()
-        self.process.wait()
+        self.cluster.kill_all()
 
     def psql(self, schema, statements, data=""):
         commands = [f"--command={statement}" for statement in (f"set search_path = {schema}", *statements)]

@@ -6,12 +6,10 @@ import functools
 import itertools
 import json
 import os
-import select
 import subprocess
 from pathlib import Path
 
 import postgres
-import psycopg
 import reference
 from client import Connections
 from cluster import FSCLUSTER, Cluster, free_ports
@@ -107,13 +105,8 @@ class Session(Connection):
     def receive(self, seconds):
         """Returns the result of the last statement of the step that was sent, or None if the server is silent for this long."""
         while True:
-            while self.connection.is_busy():
-                if not select.select([self.connection.socket], [], [], seconds)[0]:
-                    return None
-                try:
-                    self.connection.consume_input()
-                except psycopg.OperationalError as error:
-                    raise ConnectionError(f"the connection was lost: {error}") from error
+            if not self.wait_for_result(seconds):
+                return None
             result = self.connection.get_result()
             if result is None:
                 return self._last_result
@@ -125,9 +118,6 @@ class Session(Connection):
 
     def rows(self, query):
         return self.require(query).rows
-
-    def close(self):
-        self.connection.finish()
 
 
 class Server:
