@@ -11,7 +11,7 @@ import shutil
 import threading
 import time
 
-from compare import machine
+from harness import machine
 from session import Session, Transient
 
 MIB = 1 << 20

@@ -8,7 +8,7 @@ import ssl
 import time
 
 from cluster import FSCLUSTER, Cluster
-from compare import metrics
+from harness import metrics
 from session import Session, Transient
 
 # Seconds after which an operation that keeps failing counts as stuck.

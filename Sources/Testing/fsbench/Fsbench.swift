@@ -36,9 +36,9 @@ import ArgumentParser
 /// `--check` compares the results with Docs/Thresholds.json and exits with 1 if a threshold is missed. If a reference
 /// is not installed, the command names its Debian package and exits with 2.
 ///
-/// **Limitations.** Only `fsbench dc` and `fsbench cores` start clusters. `Cluster/compare-etcd`, `Cluster/compare-encryption` and
-/// `Cluster/compare-transactions` start them and then run fsbench, and `fsbench failover` delegates to `ChaosTests`.
-/// The load runs on one thread.
+/// **Limitations.** Only `fsbench dc` and `fsbench cores` start clusters. The commands `etcd`, `encryption` and
+/// `transactions` of `Tests/Benchmarks/run` start them and then run fsbench, and `fsbench failover` delegates to
+/// `ChaosTests`. The load runs on one thread.
 @main
 struct Fsbench: ParsableCommand {
   static let configuration = CommandConfiguration(

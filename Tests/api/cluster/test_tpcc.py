@@ -12,7 +12,7 @@ import marks
 import postgres
 from cluster import FSCLUSTER, Cluster
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[3] / "Cluster" / "lib"))
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "Benchmarks"))
 
 import tpcc  # noqa: E402
 

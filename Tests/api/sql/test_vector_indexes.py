@@ -1,4 +1,4 @@
-"""Tests the approximate indexes `hnsw` and `ivfflat`. Cluster/compare-pgvector measures their recall on real embeddings."""
+"""Tests the approximate indexes `hnsw` and `ivfflat`. Tests/Benchmarks/run pgvector measures their recall on real embeddings."""
 
 import base64
 import pathlib

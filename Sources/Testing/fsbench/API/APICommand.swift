@@ -9,7 +9,7 @@ struct APICommand: ParsableCommand {
     discussion: """
       Requests go directly to the leader, and writes store the row unchanged. api/read/CxM/nghttpd is the read rate \
       compared with nghttpd, and api/read/CxM/latency is the mean latency. api/write/CxM and its latency have no \
-      reference. To compare whole clusters with etcd, use Cluster/compare-etcd.
+      reference. To compare whole clusters with etcd, use `Tests/Benchmarks/run etcd`.
 
       With --direct, direct/read/CxM and direct/write/CxM compare the rate at the leader with the rate through a \
       follower. The suffixes give the CPU time per request: /cpu for all voters, /cpu/leader for the leader and \

@@ -11,8 +11,8 @@ struct EncryptionCommand: ParsableCommand {
       Loads the same keys into both clusters, then alternates between them with random writes and reads, as fsbench \
       keys does. encryption/write/CxM and encryption/read/CxM are the rates of the encrypted cluster, with the plain \
       cluster as the reference. The same applies to …/latency and …/cpu. The leaders' metrics are used to verify that \
-      only one of them encrypts and to report the checkpoints during the run. Cluster/compare-encryption creates both \
-      clusters.
+      only one of them encrypts and to report the checkpoints during the run. `Tests/Benchmarks/run encryption` \
+      creates both clusters.
       """)
 
   @OptionGroup var report: ReportOptions

@@ -16,9 +16,9 @@ struct KeysCommand: ParsableCommand {
       node needs more than its default 256MiB for pages (setting memory; a checkpoint starts when three eighths are \
       dirty). For many rounds, etcd needs more than its default 2 GiB (--quota-backend-bytes).
 
-      Restart the etcd nodes between --fill-only and --filled, as Cluster/compare-etcd does. On every read, etcd 3.4 \
-      copies a buffer sized for the most writes it has ever had between two commits. Loading enlarges this buffer and \
-      makes reads several times slower.
+      Restart the etcd nodes between --fill-only and --filled, as `Tests/Benchmarks/run etcd` does. On every read, \
+      etcd 3.4 copies a buffer sized for the most writes it has ever had between two commits. Loading enlarges this \
+      buffer and makes reads several times slower.
 
       keys/write/CxM and keys/read/CxM are rates. …/latency is the mean latency, also given as …/latency/p50, p99, \
       p99.9 and max. …/cpu is the CPU time of the system's processes per request. With --rate, requests arrive at a \

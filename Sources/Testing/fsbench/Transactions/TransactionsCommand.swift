@@ -8,7 +8,7 @@ struct TransactionsCommand: ParsableCommand {
     discussion: """
       Each client has its own connection to the leader. Every workload increments counters, and a run fails unless \
       their sum rises by the number of commits. The names of FileStore's three tables start with --table. \
-      Cluster/compare-transactions starts all three systems and runs this command.
+      `Tests/Benchmarks/run transactions` starts all three systems and runs this command.
 
       tx/one-shard is the commit rate of 16 clients that increment random rows and retry after a conflict. FileStore \
       runs serializable transactions, which a GET begins and a PUT commits. \

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Measures what publishing costs the writers of three FileStore nodes.
 
     publishing/tpcb     transactions per second of pgbench's TPC-B
@@ -9,23 +8,19 @@ Each workload runs with a publication of all tables and a replication slot, and 
 consumer would take its CPU time from the same machine. Each rate is the median of interleaved rounds.
 """
 
-import argparse
 import contextlib
 import os
 import re
-import sys
-import tempfile
 import time
 
 import psycopg
 
-sys.dont_write_bytecode = True
-root = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(root, "Cluster/lib"))
-
-from compare import command, filestore, machine, postgres
-from compare.failures import Failed
-from compare.measurements import Measurements
+from harness import options as common
+from harness import postgres
+from harness.failures import Failed
+from harness.filestore import FileStore
+from harness.measurements import Measurements
+from harness.testbed import Testbed, output_of
 
 CLIENTS = 16
 UPDATED_ROWS = 50_000
@@ -43,7 +38,7 @@ class Writers:
         self.connection.execute("create table events (id bigserial primary key, note text)")
 
     def pgbench(self, *arguments):
-        return filestore.FileStore.tool([f"{postgres.PROGRAMS}/pgbench", *arguments, self.url])
+        return output_of(f"{postgres.PROGRAMS}/pgbench", *arguments, self.url)
 
     def transaction_rate(self, *script):
         output = self.pgbench("--no-vacuum", "--protocol=prepared", f"--client={CLIENTS}", f"--time={self.options.seconds}", *script)
@@ -71,20 +66,19 @@ class Writers:
         self.connection.execute("drop publication everything")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+def add_arguments(parser):
+    common.add_common(parser)
+    common.add_rounds(parser, 3)
+    common.add_seconds(parser, 3)
     parser.add_argument("--scale", type=int, default=10, help="pgbench's scale")
-    parser.add_argument("--seconds", type=int, default=3, help="the length of a run")
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--json", action="store_true")
-    options = parser.parse_args()
-    measurements, processes = Measurements(), machine.Processes()
-    with contextlib.ExitStack() as stack:
-        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="compare-publishing-"))
-        stack.callback(processes.stop_all)
-        store = filestore.FileStore(filestore.programs(root), directory, processes, tls=False, arguments=["--memory", "1GiB"])
+
+
+def run(options):
+    measurements = Measurements()
+    with Testbed(options) as testbed:
+        store = FileStore(testbed, arguments=["--memory", "1GiB"])
         store.start()
-        writers = Writers(f"postgresql://admin:{store.token}@127.0.0.1:{store.ports[store.leader()]}/filestore", directory, options)
+        writers = Writers(f"{store.sql_url(store.leader())}?password={store.token}", testbed.directory, options)
         # The first run fills the caches, and lets the leader move to its clients.
         writers.rates()
         for _ in range(options.rounds):
@@ -92,8 +86,4 @@ def main():
                 published = writers.rates()
             for name, rate in writers.rates().items():
                 measurements.add(f"publishing/{name}", "1/s", "without", published[name], rate)
-    print("\n".join(one.json() for one in measurements.all.values()) if options.json else measurements.table())
-
-
-if __name__ == "__main__":
-    command.run("compare-publishing", main)
+    measurements.report(options.json)

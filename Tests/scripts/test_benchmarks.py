@@ -1,13 +1,11 @@
-"""Cluster/compare-etcd: unit tests for parsing, counter checks and thresholds. They do not run the comparison."""
+"""Tests/Benchmarks: unit tests for options, rounds, parsing, counter checks and thresholds. They run no comparison."""
 
 import argparse
-import importlib.machinery
-import importlib.util
 import json
 import math
 import os
 import pathlib
-import socket
+import subprocess
 import sys
 import tempfile
 import types
@@ -16,17 +14,13 @@ from unittest import mock
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(ROOT / "Cluster" / "lib"))
+sys.path += [str(ROOT / "Tests/Benchmarks"), str(ROOT / "Tests/api/lib")]
 
-from compare import etcd, h2load, keys, machine, metrics, runs  # noqa: E402
-from compare.failures import Failed, Missing  # noqa: E402
-from compare.measurements import Measurement, Measurements, number  # noqa: E402
-from compare.request import Request  # noqa: E402
-
-SCRIPT = ROOT / "Cluster" / "compare-etcd"
-loader = importlib.machinery.SourceFileLoader("compare_etcd", str(SCRIPT))
-script = importlib.util.module_from_spec(importlib.util.spec_from_loader(loader.name, loader))
-loader.exec_module(script)
+from commands import etcd as script  # noqa: E402
+from harness import etcd, h2load, keys, machine, metrics, rounds, runs  # noqa: E402
+from harness.failures import Failed, Missing  # noqa: E402
+from harness.measurements import Measurement, Measurements, number  # noqa: E402
+from harness.request import Request  # noqa: E402
 
 # As h2load 1.52 prints it.
 OUTPUT = """\
@@ -118,6 +112,22 @@ class OneFigure(unittest.TestCase):
         self.assertEqual([measurement.readable(value) for value in (999, 12345)], ["999 /s", "12.3 K/s"])
 
 
+class Rounds(unittest.TestCase):
+    def test_the_order_of_the_runs_alternates_and_that_of_the_results_does_not(self):
+        order = []
+
+        def measure(system):
+            order.append(system)
+            return system.upper()
+
+        self.assertEqual([rounds.in_turn(number, ["a", "b", "c"], measure) for number in range(2)], [["A", "B", "C"]] * 2)
+        self.assertEqual("".join(order), "abccba")
+
+    def test_each_function_has_its_own_median(self):
+        values = iter([1, 30, 9, 10, 2, 20])
+        self.assertEqual(rounds.medians(3, values.__next__, values.__next__), [2, 20])
+
+
 class Thresholds(unittest.TestCase):
     def missed(self, thresholds, prefixes=("write/", "read/", "tls/", "forwarded/"), **measured):
         measurements = Measurements()
@@ -177,14 +187,6 @@ class Machine(unittest.TestCase):
     def test_steal_is_its_share_of_all_time(self):
         self.assertEqual(machine.steal((1000, 10), (1200, 20)), 0.05)
         self.assertEqual(machine.steal((1000, 10), (1000, 10)), 0)
-
-    def test_ports_in_use_are_skipped(self):
-        with socket.socket() as one:
-            one.bind(("127.0.0.1", machine.free_ports(1, first=24100)[0]))
-            one.listen()
-            ports = machine.free_ports(3, first=one.getsockname()[1])
-            self.assertNotIn(one.getsockname()[1], ports)
-            self.assertEqual(len(set(ports)), 3)
 
     def test_memory_is_that_of_the_process(self):
         me = types.SimpleNamespace(pid=os.getpid())
@@ -352,7 +354,7 @@ class Keys(unittest.TestCase):
 
     def test_a_missing_fsbench_is_named(self):
         with mock.patch.dict(os.environ, {"FSBENCH": "/nowhere/fsbench"}):
-            self.assertRaisesRegex(Missing, "Cluster/build fsbench", keys.program, str(ROOT))
+            self.assertRaisesRegex(Missing, "Cluster/build fsbench", keys.program)
 
     def test_a_failed_run_yields_no_measurements(self):
         with tempfile.TemporaryDirectory() as directory:
@@ -366,9 +368,11 @@ class Keys(unittest.TestCase):
 
 class Options(unittest.TestCase):
     def options(self, *arguments):
-        with mock.patch.object(sys, "argv", ["compare-etcd", *arguments]), \
-                mock.patch.object(argparse.ArgumentParser, "_print_message"):
-            return script.arguments()
+        parser = argparse.ArgumentParser(exit_on_error=False)
+        script.add_arguments(parser)
+        options = parser.parse_args(arguments)
+        script.resolve(options)
+        return options
 
     def parts(self, *arguments):
         comparison = script.Comparison.__new__(script.Comparison)
@@ -388,9 +392,9 @@ class Options(unittest.TestCase):
 
     def test_invalid_options_are_rejected(self):
         for arguments in (("--keys", "-1"), ("--only-keys", "--keys", "0"), ("--seconds", "0"), ("--rounds", "0")):
-            with self.assertRaises(SystemExit) as caught:
-                self.options(*arguments)
-            self.assertEqual(caught.exception.code, 2)
+            done = subprocess.run([sys.executable, ROOT / "Tests/Benchmarks/run", "etcd", *arguments], capture_output=True, text=True, timeout=60, check=False)
+            self.assertEqual(done.returncode, 2)
+            self.assertRegex(done.stderr, f"error: .*{arguments[0]}")
 
     def test_thresholds_apply_to_the_requested_parts(self):
         self.assertEqual(self.parts(), ["write/", "read/", "forwarded/", "renew/", "tls/", "keys/", "half-load/"])

@@ -13,6 +13,16 @@ def number(value):
     return round(value, digits) if digits else round(value)
 
 
+def compared(value, unit, reference, reference_value):
+    """Returns the fields that every result has, apart from its name. The ratio is 0 if the reference is."""
+    return {"value": number(value), "unit": unit, "reference": reference, "reference_value": number(reference_value),
+            "ratio": number(reference_value and value / reference_value)}
+
+
+def json_line(name, fields):
+    return json.dumps({"name": name, **fields}, separators=(",", ":"))
+
+
 class Measurement:
     """A measurement of FileStore and of a reference system. `value` and `reference_value` are medians."""
 
@@ -37,9 +47,7 @@ class Measurement:
         return self.value / self.reference_value if self.reference_value else math.nan
 
     def json(self):
-        return json.dumps(
-            {"name": self.name, "value": number(self.value), "unit": self.unit, "reference": self.reference,
-             "reference_value": number(self.reference_value), "ratio": number(self.ratio)}, separators=(",", ":"))
+        return json_line(self.name, compared(self.value, self.unit, self.reference, self.reference_value))
 
     def readable(self, value):
         scales = [(1, "s"), (1e-3, "ms"), (1e-6, "µs")] if self.unit == "s" else [(1e3, "K/s"), (1, "/s")]
@@ -63,6 +71,9 @@ class Measurements:
     def table(self):
         head = f"{'':<32}{'FileStore':>12}{'reference':>12}  {'':<8}{'ratio':>8}"
         return "\n".join([head] + [measurement.row() for measurement in self.all.values()])
+
+    def report(self, as_json):
+        print("\n".join(measurement.json() for measurement in self.all.values()) if as_json else self.table())
 
     def missed(self, path, prefixes, skip_etcd=False):
         """Returns a message for each missed threshold whose name starts with one of `prefixes`.

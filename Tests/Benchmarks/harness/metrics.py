@@ -3,9 +3,9 @@
 import urllib.request
 
 
-def fetch(url, context=None):
+def fetch(url):
     try:
-        with urllib.request.urlopen(url, timeout=5, context=context) as response:
+        with urllib.request.urlopen(url, timeout=5) as response:
             return parse(response.read().decode())
     except OSError as error:
         raise OSError(f"{url}: {error}") from error

@@ -16,6 +16,7 @@ import time
 
 from . import etcd, filestore, machine
 from .failures import Failed
+from .rounds import in_turn
 
 DATA, HEADERS, SETTINGS, WINDOW_UPDATE = 0, 1, 4, 8
 END_STREAM = ACK = 1
@@ -212,7 +213,6 @@ def compare(store, other, seconds, number):
     """Runs round `number` on the leaders of both systems, and yields (name, unit, FileStore's value, etcd's value)."""
     runs = [(store.ports[store.leader()], FileStoreCalls(store.token), store.children),
             (other.plain[other.leader()], EtcdCalls(), other.children)]
-    step = 1 if number % 2 == 0 else -1
-    ours, theirs = [measure(*run, seconds) for run in runs[::step]][::step]
+    ours, theirs = in_turn(number, runs, lambda run: measure(*run, seconds))
     for name, (unit, value) in ours.items():
         yield name, unit, value, theirs[name][1]

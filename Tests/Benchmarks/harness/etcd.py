@@ -7,9 +7,10 @@ import shutil
 import struct
 import subprocess
 
+from cluster import free_ports
+
 from . import metrics
 from .failures import Failed, Missing
-from .machine import free_ports
 from .request import Request
 
 PACKAGE = "etcd-server"
@@ -65,7 +66,7 @@ class Etcd:
 
     def __init__(self, program, directory, processes, certificate=None, key=None, arguments=()):
         self.program, self.directory, self.processes, self.children = program, directory, processes, []
-        ports = free_ports(9, first=23300)
+        ports = free_ports(9)
         self.plain, self.tls, self.peers = ports[0:3], ports[3:6], ports[6:9]
         self.has_tls = certificate is not None
         self.arguments = (["--cert-file", certificate, "--key-file", key] if self.has_tls else []) + list(arguments)

@@ -11,6 +11,7 @@ from . import h2load, metrics
 from .etcd import grpc
 from .failures import Failed
 from .request import Request
+from .rounds import in_turn
 from .runs import Runner
 
 STREAMED = 100
@@ -61,12 +62,10 @@ class Renewals:
 
     def measure(self, measurements, shape, number):
         """Runs one round of one shape. The order of the systems alternates between rounds."""
-        runs = {
-            "ours": lambda: self._run_filestore(shape), "calls": lambda: self._run_etcd(shape, 1),
-            "streamed": lambda: self._run_etcd(shape, STREAMED)}
-        results = {name: runs[name]() for name in list(runs)[::-1 if number % 2 else 1]}
-        ours, name = results["ours"], f"renew/{shape[0]}x{shape[1]}"
-        for suffix, theirs in (("", results["calls"]), ("/streamed", results["streamed"])):
+        runs = [lambda: self._run_filestore(shape), lambda: self._run_etcd(shape, 1), lambda: self._run_etcd(shape, STREAMED)]
+        ours, calls, streamed = in_turn(number, runs, lambda run: run())
+        name = f"renew/{shape[0]}x{shape[1]}"
+        for suffix, theirs in (("", calls), ("/streamed", streamed)):
             measurements.add(name + suffix, "1/s", "etcd", ours.rate, theirs.rate)
             measurements.add(f"{name}{suffix}/cpu", "s", "etcd", ours.cpu, theirs.cpu)
-        measurements.add(f"{name}/latency", "s", "etcd", ours.mean, results["calls"].mean)
+        measurements.add(f"{name}/latency", "s", "etcd", ours.mean, calls.mean)

@@ -1,9 +1,4 @@
-#!/usr/bin/env python3
 """Measures the CPU time per transaction of each thread of a saturated cluster, to tell how far its throughput would grow with cores.
-
-    Cluster/capacity [--only NAME]... [--layout NAME]... [--seconds N] [--json]
-
-Run it from the root of the repository, after Cluster/build.
 
     capacity     CPU time of PostgreSQL's primary / that of FileStore's busiest thread. If each thread had a core, the cluster
                  would match a PostgreSQL with this many cores. Higher is better
@@ -30,28 +25,32 @@ Run it from the root of the repository, after Cluster/build.
 busy polling or result cache, and the files are in memory. PostgreSQL 15 waits for one of its standbys, and has no partitions.
 Nothing is subtracted, not even idle work. Other load on the machine changes the batching and thus the times, so use a quiet one.
 Errors 40001 and 40P01 are retried and counted. Any other error, a wrong sum or a lost transaction fails the layout (exit status 1).
-The SQL is in capacity.sql. FILESTORED and FSCLUSTER override the programs. Needs the Debian package postgresql-15 and 4 GB in /dev/shm.
+The SQL is in capacity.sql. Needs the Debian package postgresql-15 and 4 GB in /dev/shm.
 """
 
-import argparse
 import collections
 import contextlib
 import glob
 import json
 import os
 import re
-import shutil
-import signal
-import socket
 import subprocess
 import sys
 import tempfile
 import time
-import urllib.error
-import urllib.request
 from pathlib import Path
 
-POSTGRES = "/usr/lib/postgresql/15/bin"
+from cluster import LocalCluster, NotReady, free_ports, retry
+
+from harness import filestore, postgres
+from harness import options as common
+from harness.failures import Failed
+from harness.machine import DIES_WITH_PARENT
+from harness.measurements import compared, json_line, number
+from harness.testbed import Testbed, output_of, say
+
+# The kernel may share the cores equally between sessions, so each server of either kind gets its own.
+LAUNCHER = ("setsid", *DIES_WITH_PARENT)
 CLIENTS_PER_PARTITION, REPLICAS, SYSTEM_SHARD = 2, 3, 1
 WARM_UP_SECONDS, BALANCING_SECONDS = 3, 45
 SQL = dict(re.findall(r"^-- section: (.+?)\n(.*?)(?=^--|\Z)", Path(__file__).resolve().with_suffix(".sql").read_text(), re.M | re.S))
@@ -70,33 +69,6 @@ LARGE_LAYOUTS = {"partitioned-12": Layout(12, client_nodes=12, is_partitioned=Tr
                  "partitioned-3x8": Layout(lanes=8, client_nodes=3, is_partitioned=True, partitions=24)}
 
 
-def run(*command, **options):
-    done = subprocess.run(command, capture_output=True, text=True, check=False, **options)
-    if done.returncode != 0:
-        raise SystemExit(f"{' '.join(command[:3])} failed: {done.stderr[-1500:]}")
-    return done.stdout
-
-
-def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
-
-
-def retry(what, attempt, seconds=120):
-    """Returns the first true result of `attempt`."""
-    deadline, cause = time.monotonic() + seconds, "no error"
-    while time.monotonic() < deadline:
-        try:
-            if result := attempt():
-                return result
-        except urllib.error.HTTPError as error:
-            cause = error.read().decode()
-        except OSError as error:
-            cause = error
-        time.sleep(0.1)
-    raise SystemExit(f"could not {what}: {cause}")
-
-
 def read_all(pattern):
     """Yields the path and the text of the files in /proc whose process or thread still exists."""
     for path in glob.glob(pattern):
@@ -105,17 +77,15 @@ def read_all(pattern):
 
 
 class Servers:
-    """A cluster of either kind. Its subclasses have `start`, `environment`, `arrange`, `counter` and `describe`."""
+    """A running cluster of either kind. Its subclasses have `environment`, `arrange`, `counter` and `describe`."""
 
-    def __init__(self, directory, ports, layout):
-        self.directory, self.ports, self.layout = directory, ports[:layout.nodes], layout
-        self.processes = []
+    def __init__(self, testbed, layout, processes):
+        self.directory = testbed.directory
+        self.layout = layout
+        self.processes = processes
 
     def sql(self, script, *arguments):
-        return run("psql", "-XqAt", "-v", "ON_ERROR_STOP=1", *arguments, env=self.environment(0), input=script, timeout=600)
-
-    def accepts(self, statement, node=0):
-        return subprocess.run(["psql", "-Xc", statement], env=self.environment(node), capture_output=True, check=False).returncode == 0
+        return output_of("psql", "-XqAt", "-v", "ON_ERROR_STOP=1", *arguments, env=self.environment(0), input=script, seconds=600)
 
     def load(self, schema, ids):
         def create(match):
@@ -133,7 +103,7 @@ class Servers:
         """Checks the sums, and returns the number of transactions that have written."""
         is_consistent, count = self.sql(SQL[f"{schema.name} check"]).split("|")
         if is_consistent != "t":
-            raise SystemExit(f"the sums of the {schema.name} check are wrong")
+            raise Failed(f"the sums of the {schema.name} check are wrong")
         return int(count)
 
     def clocks(self):
@@ -148,24 +118,14 @@ class Servers:
 
 
 class Postgres(Servers):
-    STOP = signal.SIGQUIT
+    SETTINGS = {"shared_buffers": "512MB", "max_wal_size": "4GB", "jit": False}
 
-    def start(self):
-        user = {"user": "nobody", "cwd": "/"} if os.geteuid() == 0 else {}
-        if user:
-            shutil.chown(self.directory, "nobody")
-        settings = ["--unix_socket_directories=", "--shared_buffers=512MB", "--max_wal_size=4GB", "--jit=off",
-                    "--synchronous_standby_names=ANY 1 (*)"]
-        for node, port in enumerate(self.ports):
-            data = f"{self.directory}/{node}"
-            create = ["pg_basebackup", "-R", "-c", "fast"] if node else ["initdb", "-A", "trust", "--locale=C.UTF-8"]
-            run(f"{POSTGRES}/{create[0]}", *create[1:], "-N", "-U", "postgres", "-D", data, env=self.environment(0), **user)
-            self.processes.append(subprocess.Popen([f"{POSTGRES}/postgres", "-D", data, f"--port={port}", *settings],
-                                                   stderr=subprocess.DEVNULL, start_new_session=True, **user))
-            retry("start PostgreSQL", lambda: self.accepts("select 1", node))
+    def __init__(self, testbed, layout):
+        self.servers = postgres.Postgres(testbed, self.SETTINGS, locale="C.UTF-8", launcher=LAUNCHER).servers
+        super().__init__(testbed, layout, [server.process for server in self.servers])
 
     def environment(self, node):
-        return {"PATH": os.environ["PATH"], "PGHOST": "127.0.0.1", "PGPORT": str(self.ports[node]), "PGUSER": "postgres"}
+        return self.servers[node].sql_environment()
 
     def ids(self, schema):
         """Returns the lowest ids that fill all partitions equally. FileStore has the same hash function."""
@@ -185,41 +145,32 @@ class Postgres(Servers):
 
 
 class FileStore(Servers):
-    STOP = signal.SIGKILL
-
-    def start(self):
-        filestored, fscluster = (os.path.abspath(os.environ.get(name.upper(), f".build/release/{name}"))
-                                 for name in ("filestored", "fscluster"))
-        directory = f"{self.directory}/cluster"
-        run(fscluster, "init", "--insecure", *(f"--node=127.0.0.1:{port}" for port in self.ports), directory)
-        self.token = run(fscluster, "token", "--user", "admin", "--directory", directory).strip()
-        settings = ["--config", "config.yaml", "--cores", str(self.layout.lanes), "--memory", "2GiB", "--busy-poll", "off",
-                    "--session-lanes", "spread", "--auto-analyze", "off", "--log", "info:log",
-                    *([] if self.layout.is_partitioned else ["--balance", "off"])]
-        for node in range(self.layout.nodes):
-            self.processes.append(subprocess.Popen([filestored, *settings], cwd=f"{directory}/n{node + 1}", start_new_session=True))
-        retry("start FileStore", lambda: self.accepts("create table if not exists first (a integer)"))  # creates the database's shard
+    def __init__(self, testbed, layout):
+        settings = ["--cores", str(layout.lanes), "--memory", "2GiB", "--busy-poll", "off", "--session-lanes", "spread", "--auto-analyze", "off",
+                    *([] if layout.is_partitioned else ["--balance", "off"])]
+        self.cluster = LocalCluster("capacity", [free_ports(1)[0] for _ in range(layout.nodes)], launcher=LAUNCHER, is_secure=False, arguments=settings,
+                                    programs=filestore.programs(), directory=testbed.new_directory("filestore"))
+        self.cluster.start()
+        testbed.callback(self.cluster.kill_all)
+        processes = [testbed.processes.watch(f"n{node}", process, self.cluster.log_path(node)) for node, process in self.cluster.processes.items()]
+        super().__init__(testbed, layout, processes)
+        # The first table creates the database's shard.
+        create = ["psql", "-Xc", "create table if not exists first (a integer)"]
+        retry("start FileStore", lambda: subprocess.run(create, env=self.environment(0), capture_output=True, check=False).returncode == 0)
         self.arrange(None)
 
     def environment(self, node):
-        return {"PATH": os.environ["PATH"], "PGHOST": "127.0.0.1", "PGPORT": str(self.ports[node]), "PGUSER": "admin",
-                "PGPASSWORD": self.token, "PGDATABASE": "filestore", "PGSSLMODE": "disable", "PGOPTIONS": "-c enable_result_cache=off"}
-
-    def fetch(self, path, body=None, node=0):
-        request = urllib.request.Request(f"http://127.0.0.1:{self.ports[node]}/{path}", body and json.dumps(body).encode(),
-                                         {"authorization": f"Bearer {self.token}", "content-type": "application/json"})
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60) as response:
-            return response.read().decode()
+        return {**self.cluster.sql_environment(node + 1), "PGOPTIONS": "-c enable_result_cache=off"}
 
     def call(self, path, body=None):
-        return retry(f"call {path}", lambda: json.loads(self.fetch(f"v1/{path}", body) or "true"))
+        return retry(f"call {path}", lambda: json.loads(self.cluster.fetch(f"/v1/{path}", body) or "true"))
 
     def counter(self, pattern):
         """Returns the sum over all nodes of the metrics whose names match."""
-        pages = (retry("read the metrics", lambda: self.fetch("metrics", node=node)) for node in range(self.layout.nodes))
+        pages = (retry("read the metrics", lambda: self.cluster.fetch("/metrics", node=node)) for node in self.cluster.processes)
         values = re.findall(rf"^filestore_{pattern}_total (\S+)$", "\n".join(pages), re.M)
         if not values:
-            raise SystemExit(f"no metric matches {pattern}")
+            raise Failed(f"no metric matches {pattern}")
         return sum(map(float, values))
 
     def describe(self, thread):
@@ -247,7 +198,7 @@ class FileStore(Servers):
             while not (is_balanced := self.is_balanced()) and time.monotonic() < deadline:
                 time.sleep(0.5)
             if not is_balanced:
-                print(f"not balanced after {BALANCING_SECONDS} s; the nodes lead {self.leaders()} shards", file=sys.stderr)
+                say(f"not balanced after {BALANCING_SECONDS} s; the nodes lead {self.leaders()} shards")
             return
         database = self.shard("pg_catalog.catalog")
         wanted = {SYSTEM_SHARD: "n1", database: "n1"}
@@ -262,21 +213,13 @@ class FileStore(Servers):
 
 @contextlib.contextmanager
 def started(kind, layout, options):
-    ports = list(range(options.port, options.port + layout.nodes)) if options.port else free_ports(layout.nodes)
-    with tempfile.TemporaryDirectory(prefix="capacity-", dir=options.directory) as directory:
-        servers = kind(directory, ports, layout)
+    with Testbed(options) as testbed:
         try:
-            servers.start()
-            yield servers
-        except SystemExit:
-            for process, log in zip(servers.processes, sorted(Path(directory).glob("cluster/n*/log"))):
-                if process.poll() is not None:
-                    print(f"{log.parent.name} ended with status {process.poll()}. Its log: …{log.read_text()[-2000:]}", file=sys.stderr)
+            yield kind(testbed, layout)
+        except (Failed, NotReady):
+            # A server that has exited is the likely cause.
+            testbed.processes.check()
             raise
-        finally:
-            for process in servers.processes:
-                process.send_signal(kind.STOP)
-                process.wait()
 
 
 def element(values, first=0):
@@ -299,7 +242,7 @@ def saturate(servers, workload, ids, seconds):
         for name in workload.scripts:
             Path(directory, name).write_text(pgbench_script(name, ids))
         count = CLIENTS_PER_PARTITION * servers.layout.partitions // servers.layout.client_nodes
-        command = [f"{POSTGRES}/pgbench", "-n", "-M", "prepared", "-c", str(count),
+        command = [f"{postgres.PROGRAMS}/pgbench", "-n", "-M", "prepared", "-c", str(count),
                    "-T", str(WARM_UP_SECONDS + seconds), "--max-tries=0", "--log", *(f"--file={name}" for name in workload.scripts)]
         clients = []
         for node in range(servers.layout.client_nodes):
@@ -313,7 +256,7 @@ def saturate(servers, workload, ids, seconds):
         for client in clients:
             errors = client.communicate(timeout=120)[1]
             if client.returncode != 0:
-                raise SystemExit(f"pgbench failed: {errors[:1500]}")
+                raise Failed(f"pgbench failed: {errors[:1500]}")
         commits, retries = [], 0
         for log in Path(directory).glob("pgbench_log.*"):
             for _, _, latency, _, second, microsecond, retried in map(str.split, log.read_text().splitlines()):
@@ -334,15 +277,15 @@ def measure(servers, workload, ids, seconds):
         commands = (servers.counter("(?:internal_)?commands_applied") - applied) / REPLICAS
         requests = servers.counter("oracle_requests") - asked
         if (found := servers.written(workload.schema) - written) != len(commits) * workload.commits:
-            raise SystemExit(f"{len(commits) * workload.commits} transactions have committed writes, but the tables show {found}")
+            raise Failed(f"{len(commits) * workload.commits} transactions have committed writes, but the tables show {found}")
         count = sum(start <= commit < end for commit in commits)
         if count and servers.counter("leader_changes") == elections:
             busiest, thread = max((used - threads_before.get(thread, 0), thread) for thread, used in threads.items())
             return Sample(count / (end - start), [(after - before) * 1e6 / count for before, after in zip(nodes_before, nodes)],
                           busiest * 1e6 / count, servers.describe(thread), commands / len(commits), requests / len(commits),
                           retries / len(commits))
-        print("a leader has moved or nothing has committed; measuring again", file=sys.stderr)
-    raise SystemExit(f"every attempt to measure {workload.scripts[0]} was disturbed")
+        say("a leader has moved or nothing has committed; measuring again")
+    raise Failed(f"every attempt to measure {workload.scripts[0]} was disturbed")
 
 
 def measure_all(servers, names, ids, seconds):
@@ -362,10 +305,9 @@ def report(place, name, ours, theirs, leaders, as_json):
     for figure, (value, unit, reference, reference_value) in figures.items():
         ratios[figure] = (1 + value) / (1 + reference_value) if figure == "commands" else value / reference_value
         if as_json:
-            print(json.dumps({"name": f"capacity/{place}/{name}/{figure}", "value": round(value, 2), "unit": unit, "reference": reference,
-                              "reference_value": round(reference_value, 2), "ratio": round(ratios[figure], 3),
-                              "retries": round(ours.retries, 4), "nodes": [round(each, 1) for each in ours.nodes], "leaders": leaders,
-                              "busiest": ours.thread, "oracle": round(ours.oracle, 2)}))
+            details = {"ratio": number(ratios[figure]), "retries": round(ours.retries, 4), "nodes": [round(each, 1) for each in ours.nodes],
+                       "leaders": leaders, "busiest": ours.thread, "oracle": round(ours.oracle, 2)}
+            print(json_line(f"capacity/{place}/{name}/{figure}", compared(value, unit, reference, reference_value) | details))
     if not as_json:
         print(f"{place:15} {name:5}  capacity {ratios['capacity']:5.2f} ({theirs.nodes[0]:4.0f} / {ours.busiest:4.0f} µs)"
               f"  cost {ratios['cost']:5.2f} ({sum(ours.nodes):5.0f} / {sum(theirs.nodes):4.0f} µs)  commands {ours.commands:5.2f}"
@@ -374,33 +316,28 @@ def report(place, name, ours, theirs, leaders, as_json):
     sys.stdout.flush()
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+def add_arguments(parser):
+    common.add_common(parser, "/dev/shm")
+    common.add_seconds(parser, 10)
     parser.add_argument("--only", action="append", choices=WORKLOADS)
     parser.add_argument("--layout", action="append", choices=LAYOUTS | LARGE_LAYOUTS)
-    parser.add_argument("--seconds", type=int, default=10, help="the length of each measurement, after its warm-up")
-    parser.add_argument("--json", action="store_true")
-    parser.add_argument("--directory", default="/dev/shm", help="where the servers keep their files")
-    parser.add_argument("--port", type=int, help="the first of the consecutive ports to use, instead of any free ones")
-    options = parser.parse_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+
+
+def run(options):
     names = options.only or list(WORKLOADS)
     layouts = {place: (LAYOUTS | LARGE_LAYOUTS)[place] for place in options.layout or LAYOUTS}
     ids, references = {}, {}
     for partitions in sorted({layout.partitions for layout in layouts.values()}):
-        with started(Postgres, Layout(partitions=partitions), options) as postgres:
-            ids[partitions] = {schema: postgres.ids(schema) for schema in (BANK, SHOP)}
-            references[partitions] = dict(measure_all(postgres, names, ids[partitions], options.seconds))
+        with started(Postgres, Layout(partitions=partitions), options) as reference:
+            ids[partitions] = {schema: reference.ids(schema) for schema in (BANK, SHOP)}
+            references[partitions] = dict(measure_all(reference, names, ids[partitions], options.seconds))
     failures = []
     for place, layout in layouts.items():
         try:
             with started(FileStore, layout, options) as cluster:
                 for name, sample in measure_all(cluster, names, ids[layout.partitions], options.seconds):
                     report(place, name, sample, references[layout.partitions][name], cluster.leaders(), options.json)
-        except SystemExit as failure:
+        except (Failed, NotReady) as failure:
             failures.append(f"{place}: {failure}")
-    sys.exit("\n".join(failures) or None)
-
-
-if __name__ == "__main__":
-    main()
+    if failures:
+        raise Failed("\n".join(failures))

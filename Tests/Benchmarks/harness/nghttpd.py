@@ -3,8 +3,9 @@
 import os
 import shutil
 
+from cluster import free_ports
+
 from .failures import Missing
-from .machine import free_ports
 from .request import Request
 
 
@@ -16,7 +17,7 @@ class Nghttpd:
         os.makedirs(folder)
         with open(os.path.join(folder, "row"), "wb") as file:
             file.write(content)
-        self.plain, self.tls = free_ports(2, first=23600)
+        self.plain, self.tls = free_ports(2)
         common = ["nghttpd", "-a", "127.0.0.1", "-n", "1", "-m", "1000", "-d", folder]
         log = os.path.join(directory, "nghttpd.log")
         self.children = [processes.start("nghttpd", common + ["--no-tls", str(self.plain)], log)]

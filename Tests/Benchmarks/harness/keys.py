@@ -4,7 +4,10 @@ import json
 import os
 import subprocess
 
-from .failures import Failed, Missing
+from cluster import ROOT
+
+from .failures import Failed
+from .testbed import require
 
 SHAPES = "16x16"
 # The default quota is 2 GiB, which the history of many rounds can reach.
@@ -13,12 +16,9 @@ ETCD_ARGUMENTS = ["--quota-backend-bytes", str(8 << 30)]
 SECONDS_MAX = 15000
 
 
-def program(root):
+def program():
     """Returns FSBENCH, which defaults to the program in .build/release."""
-    path = os.environ.get("FSBENCH") or os.path.join(root, ".build", "release", "fsbench")
-    if not os.access(path, os.X_OK):
-        raise Missing(f"{path} is missing: Cluster/build fsbench (or skip this part with --keys 0)")
-    return os.path.abspath(path)
+    return require(os.environ.get("FSBENCH") or str(ROOT / ".build/release/fsbench"), "Cluster/build fsbench")
 
 
 def pids(children):

@@ -1,18 +1,15 @@
 """Machine statistics (CPU steal, load, disk flushes), and child processes that exit with this one."""
 
-import ctypes
 import glob
 import os
-import signal
-import socket
 import subprocess
 import time
 
 from .failures import Failed
 
 STEAL_MAX = 0.05
-PR_SET_PDEATHSIG = 1
-_libc = ctypes.CDLL(None)
+# Executes a program that is killed when this process exits for any reason.
+DIES_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
 
 
 def ticks():
@@ -58,33 +55,19 @@ def flushes():
     return total
 
 
-def free_ports(count, first=23100):
-    """Returns unused ports on 127.0.0.1."""
-    found = []
-    for port in range(first, 32000):
-        with socket.socket() as one:
-            one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                one.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        found.append(port)
-        if len(found) == count:
-            return found
-    raise Failed("no free ports")
-
-
 class Processes:
-    """Child processes that are killed when this process exits for any reason."""
+    """The servers of a comparison, none of which may exit by itself."""
 
     def __init__(self):
         self.children = []
 
     def start(self, name, arguments, log, cwd=None):
         with open(log, "ab") as output:
-            child = subprocess.Popen(
-                arguments, cwd=cwd, stdin=subprocess.DEVNULL, stdout=output, stderr=output,
-                preexec_fn=lambda: _libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL))
+            child = subprocess.Popen([*DIES_WITH_PARENT, *arguments], cwd=cwd, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+        return self.watch(name, child, log)
+
+    def watch(self, name, child, log):
+        """Adds a process that is already running, and returns it."""
         child.name, child.log = name, log
         self.children.append(child)
         return child

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Compares FileStore's vector search with pgvector's HNSW, on WordNet's definitions, by the cosine distance.
 
     vector/ROWS/build            CPU time of CREATE INDEX                                      at most 1 x
@@ -17,26 +16,22 @@ pgvector's builds take minutes. --reference keeps its results in a file, and lat
 """
 
 import argparse
-import contextlib
 import json
 import os
 import statistics
 import struct
-import sys
-import tempfile
 import time
-import urllib.request
 
 import numpy
 import psycopg
 
-sys.dont_write_bytecode = True
-root = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(root, "Cluster/lib"))
-
-from compare import command, embeddings, filestore, machine, postgres
-from compare.failures import Failed, Missing
-from compare.measurements import Measurement
+from harness import embeddings
+from harness import options as common
+from harness.failures import Failed, Missing
+from harness.filestore import FileStore
+from harness.measurements import Measurement
+from harness.postgres import Postgres
+from harness.testbed import Testbed, say
 
 MEMORY_MIB = 1024
 NEAREST = 10
@@ -134,18 +129,16 @@ class Items:
         return any("items_nearest" in line for line, in plan)
 
 
-def measure_pgvector(programs, data, queries, sizes):
+def measure_pgvector(data, queries, sizes, options):
     results = {}
-    with contextlib.ExitStack() as stack:
-        directory, processes = stack.enter_context(tempfile.TemporaryDirectory(prefix="compare-pgvector-")), machine.Processes()
-        stack.callback(processes.stop_all)
-        server = postgres.Postgres(postgres.programs(programs), directory, processes, MEMORY_MIB // 2)
-        connection = stack.enter_context(psycopg.connect(server.url, password=server.environment["PGPASSWORD"], autocommit=True))
+    with Testbed(options) as testbed:
+        server = Postgres(testbed, {"shared_buffers": f"{MEMORY_MIB // 2}MB"}, options.pgvector)
+        connection = testbed.enter_context(psycopg.connect(server.url, password=server.password, autocommit=True))
         connection.execute(f"""set max_parallel_workers_per_gather = 0; set max_parallel_maintenance_workers = 0; set jit = off;
                                set maintenance_work_mem = '{MEMORY_MIB}MB'""")
         items = Items(connection, [connection.info.backend_pid], queries)
         for size in sizes:
-            command.say(f"pgvector with {size} rows")
+            say(f"pgvector with {size} rows")
             items.create(data[:size])
             connection.execute("vacuum items")
             result = {"exact": items.query_time(EXACT_QUERIES), "build": items.build()}
@@ -158,30 +151,25 @@ def measure_pgvector(programs, data, queries, sizes):
     return results
 
 
-def measure_filestore(data, queries, sizes):
+def measure_filestore(data, queries, sizes, options):
     results = {}
-    with contextlib.ExitStack() as stack:
-        directory, processes = stack.enter_context(tempfile.TemporaryDirectory(prefix="compare-pgvector-")), machine.Processes()
-        stack.callback(processes.stop_all)
-        store = filestore.FileStore(filestore.programs(root), directory, processes, tls=False, arguments=["--memory", f"{MEMORY_MIB}MiB"])
+    with Testbed(options) as testbed:
+        store = FileStore(testbed, arguments=["--memory", f"{MEMORY_MIB}MiB"])
         store.start()
 
         def connect(after_leader):
-            request = urllib.request.Request(f"{store.address(0)}/v1/shards?table=sql.catalog", headers={"authorization": f"Bearer {store.token}"})
-            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=30) as response:
-                leader = int(json.load(response)["shards"][0]["leader"][1:]) - 1
-            url = f"postgresql://admin@127.0.0.1:{store.ports[(leader + after_leader) % 3]}/filestore"
-            return stack.enter_context(psycopg.connect(url, password=store.token, autocommit=True))
+            url = store.sql_url((store.database_leader() + after_leader) % 3)
+            return testbed.enter_context(psycopg.connect(url, password=store.token, autocommit=True))
 
         items = Items(connect(0), [child.pid for child in store.children], queries)
         for size in sizes:
-            command.say(f"FileStore with {size} rows")
+            say(f"FileStore with {size} rows")
             items.create(data[:size])
             result = {"exact": items.query_time(EXACT_QUERIES), "build": items.build()}
             if not items.uses_index():
                 raise Failed("the query does not use the index")
             result |= {name: items.recall(buckets) for name, buckets in FILTERS.items()}
-            command.say("  the index serves " + ", ".join(name for name, buckets in FILTERS.items() if items.uses_index(buckets)))
+            say("  the index serves " + ", ".join(name for name, buckets in FILTERS.items() if items.uses_index(buckets)))
             result |= {"query": items.query_time(), "changing": items.time_after_changes(), "follower": items.query_time(EXACT_QUERIES, connect(1))}
             items.replace(data[size:size + size // 2])
             results[str(size)] = result | {"recall-replaced": items.recall()}
@@ -205,8 +193,8 @@ def report(ours, theirs, as_json):
     return missed
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+def add_arguments(parser):
+    common.add_common(parser)
     parser.add_argument("--rows", type=int, nargs="+", default=[25_000, 100_000], help="the sizes of the table, from 10 000 to 100 000")
     parser.add_argument("--queries", type=int, default=400, help=f"at least {4 * EXACT_QUERIES}")
     parser.add_argument("--pgvector", metavar="DIR", help="the programs of a PostgreSQL that has pgvector, such as conda-forge's")
@@ -214,17 +202,18 @@ def main():
     parser.add_argument("--only-reference", action="store_true", help="do not measure FileStore")
     parser.add_argument("--cache", metavar="DIR", default=os.path.expanduser("~/.cache/filestore/embeddings"), help="keeps the embeddings")
     parser.add_argument("--wordnet", metavar="DIR", default=embeddings.WORDNET)
-    parser.add_argument("--json", action="store_true")
-    options = parser.parse_args()
+
+
+def run(options):
     sizes = sorted(options.rows)
     if not options.pgvector and not options.reference:
-        parser.error("name a PostgreSQL with --pgvector, or its earlier results with --reference")
+        raise argparse.ArgumentTypeError("name a PostgreSQL with --pgvector, or its earlier results with --reference")
     if sizes[0] < 10_000 or sizes[-1] > 100_000 or not 4 * EXACT_QUERIES <= options.queries <= 5_000:
-        parser.error("--rows or --queries is out of range")
+        raise argparse.ArgumentTypeError("--rows or --queries is out of range")
     everything = embeddings.load(options.cache, options.wordnet)
     queries, data = everything[:options.queries], everything[5_000:]
     if options.pgvector:
-        theirs = measure_pgvector(options.pgvector, data, queries, sizes)
+        theirs = measure_pgvector(data, queries, sizes, options)
         if options.reference:
             with open(options.reference, "w", encoding="utf-8") as file:
                 json.dump(theirs, file, indent=2)
@@ -235,10 +224,6 @@ def main():
         raise Missing(f"{options.reference} has results only for {', '.join(theirs)} rows")
     if options.only_reference:
         return print(json.dumps(theirs, indent=2))
-    missed = report(measure_filestore(data, queries, sizes), theirs, options.json)
+    missed = report(measure_filestore(data, queries, sizes, options), theirs, options.json)
     if missed:
         raise Failed("missed: " + ", ".join(missed))
-
-
-if __name__ == "__main__":
-    command.run("compare-pgvector", main)

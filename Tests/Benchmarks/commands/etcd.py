@@ -1,8 +1,4 @@
-#!/usr/bin/env python3
 """Benchmarks three FileStore nodes against three etcd nodes on this machine, using h2load and `fsbench keys`.
-
-    Cluster/compare-etcd [--etcd PATH] [--quick] [--json] [--check] [--rounds N] [--seconds S] [--shapes 1x1,16x16]
-                         [--no-tls] [--keys N] [--memory SIZE] [--only-keys | --only-leases | --only-watches] [--directory DIR]
 
 The first part uses a single key with a 100-byte value, and sends requests directly to each leader. A shape is
 connections x streams. etcd gets gRPC calls (KV Put, linearizable Range). FileStore gets PUT and linearizable GET of a
@@ -30,30 +26,23 @@ After every run, the servers' own counters must have increased by the number of 
 and successful gRPC calls), and at least for FileStore (commands applied and reads, which include the nodes' own). After
 writes, the disks must also report enough flushes. Otherwise the comparison fails.
 
-FILESTORED, FSCLUSTER and FSBENCH override the programs in .build/release. --etcd selects any etcd binary. The default is
-the one on PATH or, if there is none, one unpacked from Debian's package without installing a service. Its version is
-printed. The etcd thresholds in Docs/Thresholds.json apply only to etcd 3.4.23, so --check skips them for other versions.
-All processes and files are cleaned up when the script exits.
-
-Exit codes: 0 success, 1 a run failed or --check found a missed threshold, 2 a required program is missing.
+--etcd selects any etcd binary. The default is the one on PATH or, if there is none, one unpacked from Debian's package
+without installing a service. Its version is printed. The etcd thresholds in Docs/Thresholds.json apply only to etcd 3.4.23,
+so --check skips them for other versions.
 """
 
 import argparse
 import os
-import shutil
-import sys
-import tempfile
 import time
 
-root = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(root, "Cluster", "lib"))
-
-from compare import command, etcd, filestore, keys, leases, machine, nghttpd, watches  # noqa: E402
-from compare.command import say  # noqa: E402
-from compare.failures import Failed, Missing  # noqa: E402
-from compare.measurements import Measurements  # noqa: E402
-from compare.runs import Runner  # noqa: E402
+from harness import etcd, keys, leases, machine, nghttpd, watches
+from harness import options as common
+from harness.failures import Failed
+from harness.filestore import FileStore
+from harness.measurements import Measurements
+from harness.rounds import in_turn
+from harness.runs import Runner
+from harness.testbed import Testbed, require, say
 
 KEY = b"compare-etcd-key"
 VALUE = b"v" * 100
@@ -61,7 +50,7 @@ SHAPES = "1x1,16x1,16x16,32x32"
 KEYS = 2_000_000
 MEMORY = "3GiB"
 FORWARDED_SHAPES = [(1, 1), (16, 16)]
-TOOLS = {"h2load": "nghttp2-client", "curl": "curl", "dpkg-deb": "dpkg"}
+TOOLS = {"h2load": "nghttp2-client", "dpkg-deb": "dpkg"}
 
 
 def shapes(text):
@@ -72,14 +61,13 @@ def shapes(text):
     return pairs
 
 
-def arguments():
-    parser = argparse.ArgumentParser(description=__doc__.split("\n\n")[0])
-    parser.add_argument("--etcd", metavar="PATH", help="the etcd binary to compare with (default: the one on PATH)")
+def add_arguments(parser):
+    common.add_common(parser, common.REAL_DISK)
+    common.add_rounds(parser, 5)
+    common.add_seconds(parser, 3.0)
+    common.add_check(parser)
+    common.add_etcd(parser)
     parser.add_argument("--quick", action="store_true", help="one round of 2 s, no random keys")
-    parser.add_argument("--json", action="store_true", help="print one JSON object per line instead of a table")
-    parser.add_argument("--check", action="store_true", help="exit with 1 if a threshold in Docs/Thresholds.json is missed")
-    parser.add_argument("--rounds", type=int, choices=range(1, 101), metavar="N", default=5)
-    parser.add_argument("--seconds", type=float, metavar="S", default=3.0, help="length of a run (default 3)")
     parser.add_argument(
         "--shapes", type=shapes, default=shapes(SHAPES), metavar="CxM,…",
         help=f"connections x streams (default {SHAPES})")
@@ -92,34 +80,36 @@ def arguments():
     parser.add_argument("--only-keys", action="store_true", help="run only the part with random keys")
     parser.add_argument("--only-leases", action="store_true", help="measure only the renewals of leases")
     parser.add_argument("--only-watches", action="store_true", help="run only the measurements of watches")
-    parser.add_argument("--directory", default="/var/tmp", help="directory for temporary data, on a real disk")
-    options = parser.parse_args()
+
+
+def resolve(options):
+    """Checks the options, and applies those that imply others."""
     if not 0.1 <= options.seconds <= 30:
-        parser.error("--seconds must be between 0.1 and 30")
+        raise argparse.ArgumentTypeError("--seconds must be between 0.1 and 30")
     if options.only_keys + options.only_leases + options.only_watches > 1:
-        parser.error("--only-keys, --only-leases and --only-watches cannot be combined")
+        raise argparse.ArgumentTypeError("--only-keys, --only-leases and --only-watches cannot be combined")
     if options.only_leases or options.only_watches:
         options.keys, options.no_tls = 0, True
     if options.keys is None:
         options.keys = 0 if options.quick and not options.only_keys else KEYS
     if not 0 <= options.keys <= 100_000_000:
-        parser.error("--keys must be between 0 and 100000000")
+        raise argparse.ArgumentTypeError("--keys must be between 0 and 100000000")
     if options.only_keys and not options.keys:
-        parser.error("--only-keys and --keys 0 leave nothing to do")
+        raise argparse.ArgumentTypeError("--only-keys and --keys 0 leave nothing to do")
     if options.quick:
         options.rounds, options.seconds = 1, 2.0
-    return options
 
 
 class Comparison:
-    def __init__(self, options, directory, processes):
-        self.options, self.directory, self.processes = options, directory, processes
-        self.measurements, self.runner = Measurements(), Runner(processes, options.seconds)
-        self.fsbench = keys.program(root) if options.keys else None
-        self.programs, self.etcd_program = filestore.programs(root), etcd.program(directory, options.etcd)
+    def __init__(self, options, testbed):
+        self.options, self.testbed = options, testbed
+        self.directory, self.processes = testbed.directory, testbed.processes
+        self.measurements, self.runner = Measurements(), Runner(self.processes, options.seconds)
+        self.fsbench = keys.program() if options.keys else None
+        self.etcd_program = etcd.program(self.directory, options.etcd)
         self.etcd_version = etcd.version(self.etcd_program)
         say(f"comparing with etcd {self.etcd_version} ({self.etcd_program})")
-        self.stores = {tls: filestore.FileStore(self.programs, directory, processes, tls) for tls in (False, True)}
+        self.stores = {tls: FileStore(testbed, tls) for tls in (False, True)}
         self.certificate = [os.path.join(self.stores[True].path, "n1", name) for name in ("node.pem", "node.key")]
 
     def all(self):
@@ -146,13 +136,10 @@ class Comparison:
 
     def random_keys(self):
         """Uses fresh nodes, so that etcd does not carry the history of the single key."""
-        directory = os.path.join(self.directory, "keys")
-        os.mkdir(directory)
-        store = filestore.FileStore(
-            self.programs, directory, self.processes, tls=False, arguments=["--memory", self.options.memory])
+        store = FileStore(self.testbed, arguments=["--memory", self.options.memory])
         store.start()
         other = etcd.Etcd(
-            self.etcd_program, directory, self.processes, *self.certificate, arguments=keys.ETCD_ARGUMENTS)
+            self.etcd_program, self.testbed.new_directory("etcd"), self.processes, *self.certificate, arguments=keys.ETCD_ARGUMENTS)
         for measurement in keys.run(self.fsbench, store, other, self.options):
             self.measurements.add(measurement["name"], measurement["unit"], "etcd", measurement["value"], measurement["reference_value"])
         for system, children in (("FileStore", store.children), ("etcd", other.children)):
@@ -188,8 +175,8 @@ class Comparison:
                         self.etcd.request(is_write, KEY, VALUE, nodes[1], tls)]
             if not is_write and not forwarded:
                 requests.append(self.nghttpd.request(tls))
-            order = requests if number % 2 == 0 else requests[::-1]
-            results = {request.system: self.runner.run(request, shape) for request in order}
+            measured = in_turn(number, requests, lambda request: self.runner.run(request, shape))
+            results = {request.system: result for request, result in zip(requests, measured)}
             if leaders != (store.leader(), self.etcd.leader()):
                 raise Failed("a leader changed during a run")
             self.note(f"{prefix}{'write' if is_write else 'read'}/{shape[0]}x{shape[1]}", results)
@@ -203,17 +190,14 @@ class Comparison:
             self.measurements.add(f"{name}/nghttpd", "1/s", "nghttpd", ours.rate, results["nghttpd"].rate)
 
     def report(self, load_before):
-        if self.options.json:
-            for measurement in self.measurements.all.values():
-                print(measurement.json())
-        else:
+        if not self.options.json:
             print(f"FileStore compared with etcd {self.etcd_version}")
-            print(self.measurements.table())
+        self.measurements.report(self.options.json)
         runner = self.runner
         say(f"{runner.runs} runs, {runner.repeats} repeated because of CPU steal, {runner.spoiled} accepted despite it; "
             f"load average {load_before} before, {machine.load()} after")
         if self.options.check:
-            self.check(os.path.join(root, "Docs", "Thresholds.json"))
+            self.check(common.THRESHOLDS)
 
     def check(self, path):
         """Raises Failed if a threshold in `path` applies and is missed."""
@@ -233,25 +217,18 @@ class Comparison:
         return one_key + tls + (["keys/", "half-load/"] if self.options.keys else [])
 
 
-def main():
-    options = arguments()
+def run(options):
+    resolve(options)
     for tool, package in TOOLS.items():
-        if not shutil.which(tool):
-            raise Missing(f"{tool} is missing: apt-get install {package}")
-    processes, load_before = machine.Processes(), machine.load()
-    with tempfile.TemporaryDirectory(prefix="compare-etcd-", dir=options.directory) as directory:
+        require(tool, f"apt-get install {package}")
+    load_before = machine.load()
+    with Testbed(options) as testbed:
         try:
-            comparison = Comparison(options, directory, processes)
+            comparison = Comparison(options, testbed)
             comparison.all()
             comparison.report(load_before)
         except OSError:
             # A node that died closes its connections first.
             time.sleep(0.5)
-            processes.check()
+            testbed.processes.check()
             raise
-        finally:
-            processes.stop_all()
-
-
-if __name__ == "__main__":
-    command.run("compare-etcd", main)

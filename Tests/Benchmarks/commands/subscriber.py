@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Benchmarks three FileStore nodes against a PostgreSQL primary with two standbys, as subscribers of one PostgreSQL server.
 
     subscriber/copy       rows per second, from CREATE SUBSCRIPTION until pgbench's tables are copied and their last row is readable
@@ -10,23 +9,18 @@ PostgreSQL therefore applies with synchronous_commit = off, and is durable only 
 a time, and each rate is the median of interleaved rounds.
 """
 
-import argparse
-import contextlib
-import os
-import sys
-import tempfile
 import time
 
 import psycopg
-
-sys.dont_write_bytecode = True
-root = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [os.path.join(root, "Cluster/lib"), os.path.join(root, "Tests/api/lib")]
-
-from compare import command, filestore, machine, postgres
-from compare.failures import Failed
-from compare.measurements import Measurements
+from cluster import free_ports
 from source_server import SourceServer
+
+from harness import options as common
+from harness.failures import Failed
+from harness.filestore import FileStore
+from harness.measurements import Measurements
+from harness.postgres import Postgres
+from harness.testbed import Testbed, output_of
 
 MEMORY_MIB = 1024
 CLIENTS = 4
@@ -51,7 +45,7 @@ class Subscriber:
         self.connection.execute("create table marker (k int)")
 
     def copy(self, rows):
-        filestore.FileStore.tool([f"{self.server.programs}/pgbench", "--initialize", "--init-steps=dtp", self.url])
+        output_of(f"{self.server.programs}/pgbench", "--initialize", "--init-steps=dtp", self.url)
         self.connection.execute("delete from marker")
         start = time.monotonic()
         self.connection.execute(f"create subscription {self.name} connection '{self.server.connection_string()}' publication p")
@@ -84,32 +78,25 @@ def run_round(server, source, subscribers, options, measurements):
         measurements.add(name, "1/s", "postgres", *pair)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+def add_arguments(parser):
+    common.add_common(parser)
+    common.add_rounds(parser, 3)
     parser.add_argument("--scale", type=int, default=20, help="pgbench's scale")
     parser.add_argument("--transactions", type=int, default=100_000, help="the size of the backlog")
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--json", action="store_true")
-    options = parser.parse_args()
-    measurements, processes = Measurements(), machine.Processes()
-    with contextlib.ExitStack() as stack:
-        ours, theirs = (stack.enter_context(tempfile.TemporaryDirectory(prefix="compare-subscriber-")) for _ in range(2))
-        stack.callback(processes.stop_all)
-        server = SourceServer(stack.callback, machine.free_ports(1, first=23700)[0], tls=False)
+
+
+def run(options):
+    measurements = Measurements()
+    with Testbed(options) as testbed:
+        store = FileStore(testbed, arguments=["--memory", f"{MEMORY_MIB}MiB"])
+        server = SourceServer(testbed.callback, free_ports(1)[0], tls=False)
         source = server.connect()
         source.execute("create table marker (k int); create publication p for all tables")
-        reference = postgres.Postgres(postgres.programs(postgres.PROGRAMS), theirs, processes, MEMORY_MIB)
-        # PostgreSQL would wait up to 5 seconds before it starts a worker.
-        reference.query("alter system set wal_retrieve_retry_interval = '200ms'")
-        reference.query("select pg_reload_conf()")
-        store = filestore.FileStore(filestore.programs(root), ours, processes, tls=False, arguments=["--memory", f"{MEMORY_MIB}MiB"])
+        # By default, PostgreSQL would wait up to 5 seconds before it starts a worker.
+        reference = Postgres(testbed, {"shared_buffers": f"{MEMORY_MIB}MB", "wal_retrieve_retry_interval": "200ms"})
         store.start()
-        subscribers = [Subscriber("ours", f"postgresql://admin@127.0.0.1:{store.ports[0]}/filestore", store.token, server, source),
-                       Subscriber("theirs", reference.url, reference.environment["PGPASSWORD"], server, source)]
+        subscribers = [Subscriber("ours", store.sql_url(0), store.token, server, source),
+                       Subscriber("theirs", reference.url, reference.password, server, source)]
         for _ in range(options.rounds):
             run_round(server, source, subscribers, options, measurements)
-    print("\n".join(one.json() for one in measurements.all.values()) if options.json else measurements.table())
-
-
-if __name__ == "__main__":
-    command.run("compare-subscriber", main)
+    measurements.report(options.json)

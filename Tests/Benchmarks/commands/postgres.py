@@ -1,9 +1,6 @@
-#!/usr/bin/env python3
 """Benchmarks SQL on three FileStore nodes against a PostgreSQL primary with two standbys, using pgbench and sysbench.
 
-    Cluster/compare-postgres [--postgres DIR] [--quick] [--json] [--chart] [--only NAME]... [--rounds N] [--seconds S] [--scale N]
-                             [--directory DIR]
-    Cluster/compare-postgres --only sql/point-select --only sql/tpcb --seconds 2 --scale 1      loads and runs only these
+    Tests/Benchmarks/run postgres --only sql/point-select --only sql/tpcb --seconds 2 --scale 1      loads and runs only these
 
 Both systems run on loopback without TLS, have 1 GiB of memory or shared buffers per node, and acknowledge a commit once it is
 durable on two nodes. FileStore has the settings that `fscluster init` writes. Unless the list says otherwise, 16 clients use
@@ -44,42 +41,34 @@ the median of interleaved rounds. The result cache is on only for sql/cache-hits
     sql/beside-load       the same while one client repeats sql/copy
     sql/cache-hits        the hit rate of the result cache
     sql/index-build       the P99 of one writer's latency during a concurrent index build, as a multiple of the P99 before it
-
-FILESTORED and FSCLUSTER override the programs in .build/release. If root runs the script, PostgreSQL runs as the user nobody,
-who must be able to enter --directory. All processes and files are cleaned up when the script exits.
-
-Exit codes: 0 success, 1 a run failed, 2 a required program is missing.
 """
 
-import argparse
 import collections
 import concurrent.futures
 import functools
 import glob
 import json
 import math
-import os
 import re
 import resource
-import shutil
 import statistics
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 import urllib.parse
-import urllib.request
 
-root = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(root, "Cluster", "lib"), os.path.join(root, "Tests", "api", "lib")]
+import pypi
+from cluster import ROOT
 
-import pypi  # noqa: E402
-import tpcc  # noqa: E402
-from compare import command, filestore, machine, metrics, postgres  # noqa: E402
-from compare.command import say  # noqa: E402
-from compare.failures import Failed, Missing  # noqa: E402
+import tpcc
+from harness import metrics, postgres
+from harness import options as common
+from harness.failures import Failed
+from harness.filestore import FileStore
+from harness.measurements import compared, json_line
+from harness.rounds import medians
+from harness.testbed import Testbed, output_of, require, say
 
 MEMORY_MIB = 1024
 CLIENTS = 16
@@ -154,10 +143,7 @@ class Workloads:
         self.options = options
 
     def run(self, *arguments, data=None):
-        done = subprocess.run(arguments, env=self.environment, input=data, capture_output=True, text=True, timeout=3600, check=False)
-        if done.returncode != 0:
-            raise Failed(f"{arguments[0]}: {done.stderr[:2000]}{done.stdout[-2000:]}")
-        return done.stdout
+        return output_of(*arguments, env=self.environment, input=data)
 
     def psql(self, *statements, data=None):
         commands = [f"--command={statement}" for statement in statements]
@@ -388,46 +374,24 @@ def p99_milliseconds(microseconds):
 
 def chart(results):
     """Returns the README's chart for the results, by name, that have a bar there."""
-    bars = {rate.label: results[name]["ratio"] for name, rate in RATES.items() if rate.label and name in results}
+    bars = {rate.label: round(results[name]["ratio"], 2) for name, rate in RATES.items() if rate.label and name in results}
     return "\n".join([
         "```mermaid", "xychart-beta horizontal", """  title "FileStore throughput as a multiple of PostgreSQL 15's (no TLS)\"""",
         f"  x-axis {json.dumps(list(bars))}", f'  y-axis "FileStore / PostgreSQL" 0 --> {math.ceil(max(bars.values(), default=1))}',
         f"  bar {list(bars.values())}", "```"])
 
 
-def arguments():
-    parser = argparse.ArgumentParser(description=__doc__.split("\n\n")[0])
-    parser.add_argument("--postgres", metavar="DIR", default=postgres.PROGRAMS,
-                        help=f"the directory with PostgreSQL's programs (default {postgres.PROGRAMS})")
+def add_arguments(parser):
+    common.add_common(parser, common.REAL_DISK)
+    common.add_rounds(parser, 3)
+    common.add_seconds(parser, 5)
+    common.add_postgres(parser, postgres.PROGRAMS)
     parser.add_argument("--quick", action="store_true", help="one round of 2 s at scale 1")
-    parser.add_argument("--json", action="store_true", help="print one JSON object per line")
     parser.add_argument("--chart", action="store_true", help="also print the results as the README's chart")
     parser.add_argument("--only", action="append", choices=[*RATES, *Comparison.OTHERS], metavar="NAME",
                         help="load and run only this measurement; may be repeated")
-    parser.add_argument("--rounds", type=int, choices=range(1, 101), metavar="N", default=3)
-    parser.add_argument("--seconds", type=int, choices=range(1, 601), metavar="S", default=5, help="length of a run (default 5)")
     parser.add_argument("--scale", type=int, choices=range(1, 101), metavar="N", default=10,
                         help="pgbench's scale, and the percentage of TPC-C's rows (default 10)")
-    parser.add_argument("--directory", default="/var/tmp", help="directory for temporary data, on a real disk")
-    options = parser.parse_args()
-    if options.quick:
-        options.rounds, options.seconds, options.scale = 1, 2, 1
-    return options
-
-
-def fetch(store, path):
-    request = urllib.request.Request(f"{store.address(0)}/v1/{path}", headers={"authorization": f"Bearer {store.token}"})
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
-        return json.load(response)
-
-
-def catalog_leader(store):
-    return int(fetch(store, "shards?table=sql.catalog")["shards"][0]["leader"][1:]) - 1
-
-
-def compared(value, unit, reference_value, reference="postgres"):
-    return {"value": round(value, 2), "unit": unit, "reference": reference, "reference_value": round(reference_value, 2),
-            "ratio": round(value / reference_value, 2)}
 
 
 class Comparison:
@@ -448,10 +412,10 @@ class Comparison:
 
     def ours(self, first=None, cache="off"):
         """Returns FileStore's workloads. They start at the node `first`, or else at the one that leads the database now."""
-        first = catalog_leader(self.store) if first is None else first
-        ports = self.store.ports[first:] + self.store.ports[:first]
+        first = self.store.database_leader() if first is None else first
+        urls = [self.store.sql_url((first + offset) % 3) for offset in range(3)]
         environment = {**self.theirs.environment, "PGPASSWORD": self.store.token, "PGOPTIONS": f"-c enable_result_cache={cache}"}
-        return Workloads([f"postgresql://admin@127.0.0.1:{port}/filestore" for port in ports], environment, self.options)
+        return Workloads(urls, environment, self.options)
 
     def run(self):
         names = sorted(self.options.only or [*RATES, *self.OTHERS], key=lambda name: name in LAST)
@@ -465,34 +429,32 @@ class Comparison:
         for name in names:
             results[name] = self.rate(RATES[name]) if name in RATES else getattr(self, self.OTHERS[name][0])()
             text = f"{name:21} " + "  ".join(f"{key} {value}" for key, value in results[name].items())
-            print(json.dumps({"name": name, **results[name]}) if self.options.json else text, flush=True)
+            print(json_line(name, results[name]) if self.options.json else text, flush=True)
         if self.options.chart:
             print(chart(results))
         self.store.processes.check()
 
     def medians(self, measure):
         """Returns the medians of `measure` on FileStore and on PostgreSQL, from interleaved rounds."""
-        rounds = [(measure(self.ours()), measure(self.theirs)) for _ in range(self.options.rounds)]
-        return map(statistics.median, zip(*rounds))
+        return medians(self.options.rounds, lambda: measure(self.ours()), lambda: measure(self.theirs))
 
     def rate(self, rate):
         ours, theirs = self.medians(rate.measure)
-        return {**compared(ours, rate.unit, theirs), "target": rate.target}
+        return {**compared(ours, rate.unit, "postgres", theirs), "target": rate.target}
 
     def point_latency(self):
         def at_half_of_peak(system):
             return p99_milliseconds(system.latencies(SELECT, f"--rate={system.pgbench(SELECT) / 2}"))
 
         ours, theirs = self.medians(at_half_of_peak)
-        return {**compared(ours, "ms", theirs), "target_max_ms": 1}
+        return {**compared(ours, "ms", "postgres", theirs), "target_max_ms": 1}
 
     def latency_beside(self, work):
         def p99(beside):
             return p99_milliseconds(self.ours().steady_latencies(beside))
 
-        rounds = [(p99(work), p99(None)) for _ in range(self.options.rounds)]
-        during, alone = map(statistics.median, zip(*rounds))
-        return {**compared(during, "ms", alone, reference="alone"), "target_max": 3}
+        during, alone = medians(self.options.rounds, lambda: p99(work), lambda: p99(None))
+        return {**compared(during, "ms", "alone", alone), "target_max": 3}
 
     def beside_scan(self):
         return self.latency_beside(Workloads.aggregate)
@@ -524,26 +486,26 @@ class Comparison:
             raise Failed("the index build failed")
         seconds = time.monotonic() - start
         ours.psql("drop index by_branch")
-        result = compared(p99_milliseconds(during), "ms", p99_milliseconds(before), reference="before the build")
+        result = compared(p99_milliseconds(during), "ms", "before the build", p99_milliseconds(before))
         return {**result, "target_max": 1.5, "seconds": round(seconds)}
 
     def tpcc(self):
         for system in (self.theirs, self.ours()):
             system.load_tpcc("tpcc")
         ours, theirs = self.medians(lambda system: system.run_tpcc("tpcc", is_spread=False))
-        return compared(ours, "new-orders/s", theirs)
+        return compared(ours, "new-orders/s", "postgres", theirs)
 
     def partitioned_tpcc(self):
         self.theirs.load_tpcc("partitioned_tpcc")
         self.ours().load_tpcc("partitioned_tpcc", "filestore.shard_by=partition", partitions=WAREHOUSES)
-        self.store.processes.wait(lambda: fetch(self.store, "jobs")["balanced"], "FileStore has spread the groups")
+        self.store.processes.wait(lambda: self.store.get("/v1/jobs")["balanced"], "FileStore has spread the groups")
         ours, theirs = self.medians(lambda system: system.run_tpcc("partitioned_tpcc", is_spread=True))
-        return compared(ours, "new-orders/s", theirs)
+        return compared(ours, "new-orders/s", "postgres", theirs)
 
     def tpch(self):
         server, reference = (f"{system.url.geturl()}?password={system.environment['PGPASSWORD']}&client_encoding=utf8"
                              for system in (self.ours(), self.theirs))
-        output = self.theirs.run(pypi.programs("sql") / "python", "-B", os.path.join(root, "Tests/sql/applications/tpch.py"), "--server", server,
+        output = self.theirs.run(pypi.programs("sql") / "python", "-B", ROOT / "Tests/sql/applications/tpch.py", "--server", server,
                                  "--reference", reference, f"--scale={self.options.scale / 100}", f"--rounds={self.options.rounds}")
         ratios = {query: float(theirs) / float(ours)
                   for query, ours, theirs in re.findall(r"(Q\d+) .*server +([\d.]+) ms +reference +([\d.]+) ms", output)}
@@ -551,27 +513,19 @@ class Comparison:
                 "lowest_target": 0.5, "queries": {query: round(ratio, 2) for query, ratio in ratios.items()}}
 
 
-def main():
-    options = arguments()
-    programs, postgres_programs = filestore.programs(root), postgres.programs(options.postgres)
-    if "sql/sysbench-rw" in (options.only or RATES) and not shutil.which("sysbench"):
-        raise Missing("sysbench is missing: apt-get install sysbench")
+def run(options):
+    if options.quick:
+        options.rounds, options.seconds, options.scale = 1, 2, 1
+    if "sql/sysbench-rw" in (options.only or RATES):
+        require("sysbench", "apt-get install sysbench")
     # The servers and pgbench inherit the limit, and need a descriptor for each of MANY_CLIENTS.
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    processes = machine.Processes()
-    place = {"prefix": "compare-postgres-", "dir": options.directory}
-    with tempfile.TemporaryDirectory(**place) as directory, tempfile.TemporaryDirectory(**place) as postgres_directory:
+    with Testbed(options) as testbed:
+        store = FileStore(testbed, arguments=["--memory", f"{MEMORY_MIB}MiB"])
+        reference = postgres.Postgres(testbed, {"shared_buffers": f"{MEMORY_MIB}MB", "max_connections": MANY_CLIENTS + 24}, options.postgres)
+        store.start()
         try:
-            reference = postgres.Postgres(postgres_programs, postgres_directory, processes, MEMORY_MIB, connections=MANY_CLIENTS + 24)
-            store = filestore.FileStore(programs, directory, processes, tls=False, arguments=["--memory", f"{MEMORY_MIB}MiB"])
-            store.start()
             Comparison(store, reference, options).run()
         except tpcc.Failure as failure:
             raise Failed(f"TPC-C: {failure}") from failure
-        finally:
-            processes.stop_all()
-
-
-if __name__ == "__main__":
-    command.run("compare-postgres", main)

@@ -1,0 +1,1 @@
+"""What the comparisons share: options, servers, rounds, load generators and results."""
