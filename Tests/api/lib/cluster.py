@@ -117,11 +117,7 @@ class LocalCluster:
     directory   an existing directory that the caller removes. A cluster that is already in it is used again, and needs the same `ports`
     """
 
-    host = "127.0.0.1"
-    launcher = ()
-    is_secure = True
-
-    def __init__(self, name, ports=None, host=host, launcher=launcher, *, is_secure=is_secure, arguments=(), programs=None, directory=None):
+    def __init__(self, name, ports=None, host="127.0.0.1", launcher=(), *, is_secure=True, arguments=(), programs=None, directory=None):
         self.host = host
         self.launcher = launcher
         self.is_secure = is_secure
@@ -134,9 +130,15 @@ class LocalCluster:
         # Per-node settings, as environment variables.
         self.settings = {}
         if not os.path.exists(self.path):
-            addresses = [word for port in self.ports for word in ("--node", f"{host}:{port}")]
+            addresses = [word for node in range(1, len(self.ports) + 1) for word in ("--node", self._address(node))]
             self.run_fscluster("init", "--name", name, *addresses, *([] if is_secure else ["--insecure"]))
         self.token = self._admin_token()
+
+    def _address(self, node):
+        return f"{self.host}:{self.ports[node - 1]}"
+
+    def _folder(self, node):
+        return f"{self.path}/n{node}"
 
     def _program_paths(self):
         """A test may patch this module's variables while a cluster exists, so they are read each time."""
@@ -161,7 +163,7 @@ class LocalCluster:
         command = [*self.launcher, filestored, "--config", "config.yaml", *self.arguments]
         for node in nodes or range(1, len(self.ports) + 1):
             with open(self.log_path(node), "ab") as log:
-                self.processes[node] = subprocess.Popen(command, env=self._variables(node), cwd=f"{self.path}/n{node}", stdout=log, stderr=log)
+                self.processes[node] = subprocess.Popen(command, env=self._variables(node), cwd=self._folder(node), stdout=log, stderr=log)
 
     def stop(self, node, number=signal.SIGTERM, wait=True):
         process = self.processes[node]
@@ -189,7 +191,7 @@ class LocalCluster:
         self.processes[node].send_signal(signal.SIGCONT)
 
     def log_path(self, node):
-        return f"{self.path}/n{node}/out"
+        return f"{self._folder(node)}/out"
 
     def log_end(self, node, lines=20):
         with open(self.log_path(node)) as log:
@@ -198,7 +200,7 @@ class LocalCluster:
     # -- clients
 
     def url(self, node, path):
-        return f"{'https' if self.is_secure else 'http'}://{self.host}:{self.ports[node - 1]}{path}"
+        return f"{'https' if self.is_secure else 'http'}://{self._address(node)}{path}"
 
     @functools.cached_property
     def _opener(self):
@@ -240,8 +242,9 @@ class Cluster(LocalCluster):
 
     is_damaged = False
 
-    def __init__(self, name="api", ports=None, host=LocalCluster.host, launcher=()):
-        super().__init__(name, ports, host, launcher)
+    def __init__(self, name="api", ports=None, host="127.0.0.1", launcher=(), directory=None):
+        """`destroy` also removes a `directory` that is given."""
+        super().__init__(name, ports, host, launcher, directory=directory)
 
     @functools.cached_property
     def id(self):

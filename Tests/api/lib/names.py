@@ -7,7 +7,7 @@ import socket
 import subprocess
 import tempfile
 
-from cluster import FILESTORED, FSCLUSTER, Cluster, free_ports
+from cluster import Cluster, LocalCluster, free_ports
 
 
 def ip(number):
@@ -20,11 +20,9 @@ class NamedCluster(Cluster):
 
     def __init__(self):
         self.directory = tempfile.mkdtemp(prefix="filestore-api-")
-        self.path = os.path.join(self.directory, "cluster")
         self.port = free_ports(1)[0]
         # The port is reserved, so no other cluster has this name server.
         self.name_server = f"127.78.{self.port >> 8}.{self.port & 255}"
-        self.processes, self.settings = {}, {}
         # Where each node listens, and what each name resolves to.
         self.ips = {node: ip(node) for node in (1, 2, 3)}
         self.hosts = {}
@@ -32,9 +30,14 @@ class NamedCluster(Cluster):
         # If the name server is silent, a lookup blocks for 150 s.
         self._write("resolv.conf", f"nameserver {self.name_server}\noptions timeout:30 attempts:5\n")
         self._write("nsswitch.conf", "hosts: files dns\n")
-        nodes = [word for node in self.ips for word in ("--node", f"n{node}.test:{self.port}")]
-        subprocess.run([FSCLUSTER, "init", "--name", "names", *nodes, self.path], check=True, stdout=subprocess.DEVNULL)
-        self.token = self.make_token("admin")
+        super().__init__("names", [self.port] * 3, launcher=self.isolated(), directory=self.directory)
+
+    def _address(self, node):
+        return f"n{node}.test:{self.port}"
+
+    def _variables(self, node):
+        """The nodes keep their default history and constants."""
+        return LocalCluster._variables(self, node)
 
     def _write(self, name, text):
         """Writes in place, because a bind mount would not follow a rename."""
@@ -53,13 +56,6 @@ class NamedCluster(Cluster):
     def run(self, *command):
         return subprocess.run(self.isolated(*command), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=100)
 
-    def start(self, *nodes):
-        for node in nodes or (1, 2, 3):
-            with open(f"{self.path}/n{node}/out", "ab") as log:
-                self.processes[node] = subprocess.Popen(
-                    self.isolated(FILESTORED, "--config", f"{self.path}/n{node}/config.yaml"),
-                    env={**os.environ, **self.settings.get(node, {})}, stdout=log, stderr=log)
-
     def move(self, node, address):
         """Restarts a node on another IP address, under the same name."""
         self.stop(node)
@@ -74,9 +70,6 @@ class NamedCluster(Cluster):
             server.bind((self.name_server, 53))
             server.settimeout(60)
             yield server
-
-    def url(self, node, path):
-        return f"https://n{node}.test:{self.port}{path}"
 
     def curl(self, *arguments, data=None):
         known = [word for node, address in self.ips.items() for word in ("--resolve", f"n{node}.test:{self.port}:{address}")]

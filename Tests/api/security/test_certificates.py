@@ -17,7 +17,7 @@ import time
 import unittest
 
 import marks
-from cluster import FILESTORED, FSCLUSTER, Cluster, encode, free_ports
+from cluster import FILESTORED, FSCLUSTER, Cluster, LocalCluster, encode, free_ports
 from ledger import Ledger
 
 TABLE = {"name": "t", "columns": [{"name": "k", "type": "text"}, {"name": "r", "type": "int64"}], "primary_key": ["k"]}
@@ -57,15 +57,14 @@ class Machines(Cluster):
             shutil.rmtree(self.root / f"n{node}")
 
     def file(self, node, name):
-        return self.homes[node] / f"n{node}" / name
+        return self._folder(node) / name
 
-    def start(self, *nodes):
-        for node in nodes or (1, 2, 3):
-            with open(self.file(node, "out"), "ab") as log:
-                self.processes[node] = subprocess.Popen([FILESTORED, "--config", self.file(node, "config.yaml")], stdout=log, stderr=log)
+    def _folder(self, node):
+        return self.homes[node] / f"n{node}"
 
-    def log_end(self, node, lines=20):
-        return "".join(self.file(node, "out").read_text().splitlines(keepends=True)[-lines:])
+    def _variables(self, node):
+        """The nodes keep their default history and constants."""
+        return LocalCluster._variables(self, node)
 
     def served(self, node):
         """Returns the certificate that a node presents, in DER."""
