@@ -33,7 +33,7 @@ class Node:
         run("objcopy", "--strip-debug", FILESTORED, directory / "filestored")
         # The variables of a test run, such as FS_TEST_VALIDATION, would change the counts.
         launcher = ["env", "--ignore-environment", f"PATH={os.environ['PATH']}", "FILESTORE_IO_URING=off",
-                    "valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={directory}/profile"]
+                    "valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={directory}/profile", f"--vgdb-prefix={directory}/vgdb"]
         self.cluster = LocalCluster("counted", free_ports(1), launcher=launcher, is_secure=False, arguments=SETTINGS,
                                     programs=(directory / "filestored", FSCLUSTER), directory=directory)
         self.environment = {**self.cluster.sql_environment(), "PGOPTIONS": "-c enable_result_cache=off"}
@@ -53,7 +53,7 @@ class Node:
     def control(self, *command):
         """Sends one of callgrind's monitor commands."""
         # The node runs often enough to notice it. By default vgdb interrupts it with ptrace, which can leave it stopped.
-        run("vgdb", "--max-invoke-ms=0", f"--pid={self.process.pid}", *command)
+        run("vgdb", "--max-invoke-ms=0", f"--vgdb-prefix={self.directory}/vgdb", f"--pid={self.process.pid}", *command)
 
     def runnable_seconds(self):
         """Returns how long the node's threads have run or waited for a CPU."""
