@@ -30,7 +30,7 @@ package struct DiagnosticRequest: Equatable, Sendable {
     package static let usage = Kind(11)
     /// Sets those counts to zero. The `numbers` are the OID of a database, and optionally that of one relation.
     package static let resetUsage = Kind(12)
-    /// SQL's transactions that have an ID, as `TransactionRegistry.report` describes. It needs cluster version 3.
+    /// SQL's transactions that have an ID, as `TransactionRegistry.report` describes.
     package static let transactionIDs = Kind(20)
   }
 

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSRaft
 
 /// A follower's question to a shard's leader: which entry must be applied before these reads may use the follower's state
-/// (Docs/Decisions/0196)? It requires cluster version 3.
+/// (Docs/Decisions/0196)?
 package struct ReadIndexRequest: Equatable, Sendable {
   package var shard: ShardID
   /// The number of reads that wait for the reply, or were served under a lease since the last request. The leader counts them as load.

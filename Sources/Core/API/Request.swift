@@ -83,7 +83,7 @@ package enum Operation: Equatable, Sendable {
   /// A call about the cluster version.
   indirect case upgrade(UpgradeCall)
   indirect case upgradeCommand(UpgradeCommand)
-  /// Changes the scheduler's copy of a number of replicas. Only SQL sends it, and only at cluster version 3.
+  /// Changes the scheduler's copy of a number of replicas. Only SQL sends it.
   indirect case replicaRule(ReplicaRuleCommand)
   /// Lists the cluster settings as JSON, after the change if there is one. The receiving node handles it.
   indirect case settings(change: SettingCommand?)

@@ -36,7 +36,7 @@ package struct TransactionCall: Equatable, Sendable {
   /// The authenticated user. A transaction accepts calls only from the user who began it.
   package var user: String
   package var action: Action
-  /// Whether the transaction is committed if the statement of `Step.execute` succeeds. It needs cluster version 3.
+  /// Whether the transaction is committed if the statement of `Step.execute` succeeds.
   package var commitsAfterStatement = false
 
   package init(user: String, _ action: Action) { (self.user, self.action) = (user, action) }

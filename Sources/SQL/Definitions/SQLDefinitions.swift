@@ -20,7 +20,7 @@
 // - Partitions/: attaches and detaches partitions, and keeps the tables of a partition tree alike.
 // - Inheritance/: INHERITS and [NO] INHERIT, and the changes that reach the inheritors of a table.
 // - Access/: roles and privileges.
-// - TypedStorage/: adopts implicit tables, and drops or replaces named storage. At cluster version 2, it converts those tables.
+// - TypedStorage/: adopts implicit tables, and drops or replaces named storage.
 // - Publications/: publications and their members.
 // - AddOns/: extensions, and the configurations and dictionaries of text search.
 // - Extensions/: the scripts and the members of extensions that are not built in.
@@ -37,4 +37,4 @@
 // # Invariants
 //
 // 1. A descriptor is locked before it is written.
-// 2. Nothing that release 1.1 cannot read is written before the cluster has been finalized at version 3.
+// 2. Nothing that release 1.2 cannot read is written before the cluster has been finalized at version 4.

@@ -258,7 +258,7 @@ package struct FunctionTable: Sendable {
   /// Returns all signatures with this name.
   package func named(_ name: String) -> [Function] { functions[name] ?? [] }
 
-  /// Adds signatures that release 1.1 lacks. A stored definition cannot use them before cluster version 3 (`UpgradeGate`).
+  /// Adds signatures that release 1.1 lacks. If PostgreSQL 15 lacks one too, a user's routine takes precedence (`CallResolver`).
   package mutating func addNew(_ addFunctions: (inout FunctionTable) -> Void) {
     let wasAddingNew = exchange(&isAddingNew, with: true)
     addFunctions(&self)

@@ -13,7 +13,6 @@ package protocol PlanningContext: FunctionContext {
   /// The locale of the database on which the session is working, and whether it has an `order`.
   var locale: TextLocale { get }
   var sortsWithICU: Bool { get }
-  var clusterVersion: ClusterVersion { get }
   /// Resolves names with the cached catalog, which may be out of date.
   var cachedNames: NameResolver { get }
   /// All functions that a statement can name.

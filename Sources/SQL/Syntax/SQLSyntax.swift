@@ -8,7 +8,7 @@
 // 0A000, which names it.
 //
 // The library has the grammar of PostgreSQL 17, and `Version15Lexis` keeps the meaning of every text
-// that 15 accepts. `NewerSyntax` names the features of a text that 15 lacks.
+// that 15 accepts.
 //
 // - Library/: the calls of libpg_query, and what precedes and follows them. `LongStrings` keeps long string constants away from it.
 // - Parser/: the conversion of each family of nodes. `StatementShape` recognizes, without parsing, texts that differ only in their

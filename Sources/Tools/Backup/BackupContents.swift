@@ -53,7 +53,7 @@ extension BackupArchive {
     while let next = point {
       let whole = try plan(next, table: nil, checksFiles: false)
       let metadata = try SQLMetadata(self, whole)
-      if metadata.isImplicit(object) || metadata.definitions(for: object, adopts: false) != nil {
+      if metadata.definitions(for: object) != nil {
         return (whole, metadata)
       }
       guard target == .latest else { break }

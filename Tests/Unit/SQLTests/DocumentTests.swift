@@ -49,24 +49,4 @@ import Testing
     for document in accepted { #expect(try JSONB(text: document.text).bytes == document.bytes) }
     #expect(accepted.count > original.count && accepted.count < variants.count / 4)
   }
-
-  @Test func rowsOfBothFormsShareATableAndItsIndexes() {
-    let node = MemoryNode(isFinalized: false)
-    func rows(in format: DocumentFormat) -> Int {
-      let wanted = try! cell(#"{"k": [1.0]}"#, format)
-      return node.directory.tables.flatMap { node.rows(of: $0) }.count { Array($0.row).find(wanted) != nil }
-    }
-    node.raiseClusterVersion(to: .second)
-    _ = node.run(["create table t (id integer primary key, doc jsonb)", #"insert into t values (1, '{"k":[1.0]}')"#])
-    #expect(rows(in: .text) == 1 && rows(in: .binary) == 0)
-    _ = node.run(["create index on t (doc)", "create index on t using gin (doc)"])
-    node.raiseClusterVersion(to: .third)
-    let results = node.run([
-      "insert into t select 2, doc from t", "set enable_seqscan = off",
-      #"select id from t where doc = '{"k": [1]}' order by id"#,
-      #"select id from t where doc @> '{"k": [1]}' order by id"#,
-    ])
-    #expect(rows(in: .binary) == 1)
-    #expect(results.suffix(2).allSatisfy { $0.contains("1") && $0.contains("2") })
-  }
 }

@@ -107,7 +107,7 @@ import Testing
 /// The names of Swift's properties and cases are part of the catalog's format. After a renaming, every other test would pass, and an
 /// upgraded cluster would lose its triggers or policies without an error.
 ///
-/// A script runs at cluster version 2, whose rows release 1.1 must be able to read, unless its name ends with `-3` or `-4`.
+/// A script runs at cluster version 3, whose rows release 1.2 must be able to read, unless its name ends with `-4`.
 @Suite struct StoredStateTests {
   /// Relative to the root of the repository, because `#filePath` names a copy in the kept build.
   private static let folder = URL.currentDirectory().appending(path: "Tests/Unit/SQLTests/Golden")
@@ -125,7 +125,7 @@ import Testing
 
   @Test(arguments: try names())
   func scriptsLeaveTheirGoldenRows(name: String) throws {
-    node.raiseClusterVersion(to: name.hasSuffix("-4") ? .fourth : name.hasSuffix("-3") ? .third : .second)
+    if name.hasSuffix("-4") { node.raiseClusterVersion(to: .fourth) }
     let statements = try lines(of: name + ".sql").filter { !$0.hasPrefix("--") }
     for (statement, result) in zip(statements, node.run(statements)) {
       #expect(result.first?.hasPrefix("ERROR") != true, "\(statement): \(result)")

@@ -9,62 +9,6 @@ import Testing
     #expect(throws: SQLError.self, "\(text.prefix(200))") { _ = try Parser.parse(Array(text.utf8)) }
   }
 
-  private static let newerSyntax = """
-    select 0x1F
-    select -0o17
-    select 0B1
-    select 0xFFFFFFFFFF
-    select 1_000
-    select 1.e1_0
-    select * from (select 1)
-    select * from t, lateral (values (1))
-    create view v as select xmlconcat(a) from (select 1)
-    select now() at local
-    select a is not json object
-    select json('1' with unique keys)
-    select json_object('a': 1)
-    select json_objectagg(a value b)
-    select json_array(1 null on null)
-    select json_array(select 1)
-    select json_arrayagg(a returning jsonb)
-    select json_serialize(a returning text)
-    select json_value(a, '$' returning int)
-    select * from json_table('1', '$' columns (a int))
-    select xmlserialize(content a as text indent)
-    select xmlserialize(content a as text no indent)
-    merge into t using s on true when matched then delete returning merge_action()
-    merge into t using s on true when not matched by source then delete
-    merge into t using s on true when not matched by target then do nothing
-    create table t (a text storage plain)
-    alter table t alter a set storage default
-    alter table t alter a set statistics default
-    alter table t alter a set expression as (1)
-    alter table t set access method default
-    alter domain d add not null
-    alter type e set (send)
-    alter operator + (int, int) set (restrict)
-    create statistics on a, b from t
-    alter statistics s set statistics default
-    grant a to b with admin true
-    grant a to b with admin false
-    grant a to b with admin option, set false
-    revoke inherit option for a from b
-    grant maintain on t to a
-    alter default privileges grant maintain on tables to a
-    copy t from stdin csv force null *
-    copy t from stdin csv force not null *
-    copy t from stdin (null default)
-    reindex database
-    cluster (verbose)
-    vacuum (process_main false)
-    """
-
-  @Test func newerSyntaxIsFoundAnywhereInAText() throws {
-    for statement in Self.newerSyntax.split(separator: "\n") {
-      #expect(try Parser.outline(of: Array("select 1; \(statement)".utf8)).newerSyntax != nil, "\(statement)")
-    }
-  }
-
   @Test func aVerticalTabIsNotWhiteSpace() {
     #expect(failure("select\u{B}1")?.state == .featureNotSupported)
     #expect(failure("select E'a'\u{B}\n'\\''")?.state == .featureNotSupported)
@@ -78,7 +22,6 @@ import Testing
       alter operator + (int, int) set (restrict = none)
       """
     #expect(try Parser.parse(Array(text.utf8)).count == 8)
-    #expect(try Parser.outline(of: Array(text.utf8)).newerSyntax == nil)
   }
 
   @Test func errorsShowMaskedWordsAsWritten() {

@@ -167,13 +167,6 @@ import Testing
     #expect(node.run("set filestore." + assignment) == ["ERROR 22023"])
   }
 
-  @Test func groupsNeedClusterVersion3() {
-    let results = MemoryNode(isFinalized: false).run([
-      Self.bySchema, "create table t (k int)", "create temp table t (k int)",
-    ])
-    #expect(results == [["SET"], ["ERROR 55000"], ["CREATE TABLE"]])
-  }
-
   @Test(arguments: [
     (#""automaticGroup":{"isShared":false,"source":{"bound":{"text":"list 1"}}}"#, "sql.t (list 1)"),
     (#""automaticGroup":{"isShared":false,"source":{"schema":{"name":"a","oid":7}}}"#, "sql.t (schema a #7)"),

@@ -45,7 +45,6 @@ import Testing
     }
     #expect(node.run("set filestore.replicas = 5") == ["ERROR 55P02"])
     #expect(node.run("alter role all set filestore.replicas = 5") == ["ERROR 55P02"])
-    #expect(MemoryNode(isFinalized: false).run("alter database filestore replicas 5") == ["ERROR 55000"])
   }
 
   @Test func aTableCanKeepThreeReplicasInADatabaseWithMore() {

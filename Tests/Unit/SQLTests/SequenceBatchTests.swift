@@ -6,8 +6,8 @@ import Testing
 
 @Suite struct SequenceBatchTests {
   /// Calls `nextval` 30 times in a loop that also runs `step`. Returns the number of requests, and the values.
-  private func loop(_ step: String, isFinalized: Bool = true) -> (requests: Int, values: String) {
-    let node = MemoryNode(isFinalized: isFinalized)
+  private func loop(_ step: String) -> (requests: Int, values: String) {
+    let node = MemoryNode()
     node.run([
       "create sequence s", "create table t (id integer primary key)", "insert into t values (1)",
       """
@@ -41,11 +41,5 @@ import Testing
   @Test func setvalDiscardsTheBatch() {
     let expected = (Array(1...3) + Array(101...128)).map { String($0) }.joined(separator: " ")
     #expect(loop("if i = 3 then perform setval('s', 100); end if;").values == expected)
-  }
-
-  @Test func clusterVersion2TakesEachValueSeparately() {
-    let (requests, values) = loop("", isFinalized: false)
-    #expect(values == consecutive)
-    #expect(requests == 30)
   }
 }

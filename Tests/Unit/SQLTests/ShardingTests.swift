@@ -99,14 +99,8 @@ import Testing
     #expect(MemoryNode().run("create table t (k int) with (\(options))") == ["ERROR 22023"])
   }
 
-  @Test func optionsNeedAPermanentTableAndVersion3() {
+  @Test func optionsNeedAPermanentTable() {
     #expect(MemoryNode().run("create temp table t (k int) with (replicas = 5)") == ["ERROR 0A000"])
-    let node = MemoryNode(isFinalized: false)
-    node.run("create table t (k int)")
-    for statement in ["create table u (k int) with (partition = hash)", "alter table t set (replicas = 5)"] {
-      #expect(node.run(statement) == ["ERROR 55000"])
-    }
-    #expect(node.run("create table v (ends timestamptz) with (expiry_column = ends)") == ["ERROR 55000"])
   }
 
   @Test func longNamesOfGroupsStayDistinct() throws {

@@ -242,21 +242,4 @@ private func sort(rows: Int) -> String {
         "1000|ms|database"
       ])
   }
-
-  @Test(arguments: [
-    "alter database filestore connection limit 5", "create database d connection limit 0",
-    "alter database filestore set transaction_timeout = '1s'", "alter role admin set temp_file_limit = -1",
-    "create function f() returns int set temp_file_limit = '1MB' return 1",
-    "create function f() returns int set transaction_timeout = '1s' return 1",
-  ])
-  func storingALimitNeedsClusterVersion3(statement: String) {
-    let node = MemoryNode(isFinalized: false)
-    let allowed = [
-      "set temp_file_limit = '1MB'; set transaction_timeout = '1s'", "alter role admin set transaction_timeout = 0",
-      "alter database filestore connection limit -1",
-    ]
-    #expect(node.run(allowed + [statement]) == [["SET", "SET"], ["ALTER ROLE"], ["ALTER DATABASE"], ["ERROR 55000"]])
-    node.raiseClusterVersion(to: .third)
-    #expect(node.run(statement).first?.hasPrefix("ERROR") == false)
-  }
 }

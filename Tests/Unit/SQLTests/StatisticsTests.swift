@@ -62,11 +62,4 @@ import Testing
     #expect(node.run("create statistics s on f(a) from t") == ["ERROR 0A000"])
     #expect(node.run("explain select from t where f(a) = 1")[0].contains("rows=6 "))
   }
-
-  @Test func objectsNeedClusterVersionThree() {
-    let results = MemoryNode(isFinalized: false).run([
-      "create table t (a int, b int)", "create statistics s on a, b from t",
-    ])
-    #expect(results[1] == ["ERROR 55000"])
-  }
 }

@@ -48,13 +48,4 @@ import Testing
     node.run("create type pair as (a int, b int); create function f() returns text return '(1,2)'::pair::text")
     #expect(node.run("alter type pair alter attribute a type real") == ["ERROR 0A000"])
   }
-
-  @Test func noResolutionIsStoredBeforeTheFinalization() throws {
-    let old = MemoryNode(isFinalized: false)
-    old.run("create type mood as enum ('ok'); create view v as select 'ok'::mood, round(1)")
-    let rows = old.rows(of: try #require(old.directory.table(named: StorageName.catalog)))
-    let text = String(decoding: rows.flatMap { $0.row }, as: UTF8.self)
-    #expect(text.contains("round(1)") && !text.contains("resolution"))
-    #expect(old.run("alter type mood rename value 'ok' to 'fine'") == ["ERROR 0A000"])
-  }
 }

@@ -15,7 +15,6 @@ import Testing
     "insert into n (k, v, d, j) select g, g % 7, g, json_build_array(g) from generate_series(0, 299) g"
 
   init() throws {
-    node.raiseClusterVersion(to: .second)
     try create("n")
     node.run(Self.fill)
   }
@@ -36,7 +35,6 @@ import Testing
   }
 
   @discardableResult private func adoptAll() -> AdoptionTask.Report {
-    node.raiseClusterVersion(to: .third)
     let host = MemoryHost(node)
     return withExtendedLifetime(host) { AdoptionTask(engine: node.engine, host: host).run() }
   }
@@ -46,7 +44,6 @@ import Testing
     let model = MemoryNode()
     model.run("create table n (k bigint primary key, v bigint not null, w text default 'x', d numeric, j json)")
     model.run(Self.fill)
-    node.raiseClusterVersion(to: .third)
     let result = node.run(change)
     #expect(result == model.run(change) && !result.contains { $0.hasPrefix("ERROR") })
     let statements = [

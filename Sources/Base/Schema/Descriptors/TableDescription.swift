@@ -68,14 +68,14 @@ package struct TableDescription: Hashable, Sendable {
   /// start with a `KeyBucket`, and `isHashed` is false.
   package var shards: UInt32 = 1
   /// The stored form of `ownReplicas`. Earlier releases wrote the default for every table that had no other number, so the
-  /// default is the table's own choice only with the flag. The flag needs cluster version 3.
+  /// default is the table's own choice only with the flag.
   package var replicas = TableDescription.defaultReplicas
   package var ownsDefaultReplicas = false
   /// Whether the table is detached from its shared shard, split and merged automatically by size and load.
   package var autoSplits = true
   package var colocation: Colocation?
   /// The colocation group of the database, for key-value storage that was created outside that group, and for the parent of a
-  /// group that such storage has started. It needs cluster version 3.
+  /// group that such storage has started.
   package var database: String?
 
   package init(id: TableID, name: String, columns: [Column], primaryKey: [UInt16]) {

@@ -50,7 +50,7 @@ extension FileStore {
   /// run is not repeated, and throws `outcomeUnknown`. The whole result is held in memory.
   ///
   /// - Parameter once: Retries the statement under an idempotency key, so that it takes effect once. Its result is then limited
-  ///   to 64 KiB, and it cannot commit on its own. This needs cluster version 3.
+  ///   to 64 KiB, and it cannot commit on its own.
   public func sql(
     _ statement: String, _ parameters: (any Encodable & Sendable)?..., database: String? = nil, once: Bool = false
   ) async throws(FileStoreError) -> SQLResult {

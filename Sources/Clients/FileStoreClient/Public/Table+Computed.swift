@@ -1,6 +1,6 @@
 import FSEncoding
 
-// Writes whose rows or values the server determines. They need cluster version 3.
+// Writes whose rows or values the server determines.
 
 extension FileStore {
   /// What an increment adds to each column: an integer, a `Double` or a ``FileStore/Decimal``.

@@ -110,9 +110,6 @@ package struct ClientLeaseTenure: Equatable, Sendable {
 }
 
 extension Problem {
-  package static let leasesNeedVersion3 = Problem(
-    .notSupported, "Leases require cluster version 3. Upgrade all nodes, and then run `fscluster upgrade finalize`.")
-
   /// It is also the reply to a role other than the owner.
   package static func leaseNotFound(_ id: ClientLeaseID) -> Problem {
     Problem(

@@ -3,7 +3,7 @@ import FSSchema
 import FSTables
 
 /// A write whose rows or values the server determines: an increment, an insert with a generated key, the deletion of a range, or a
-/// batch that has one of them. Only sessions execute it, and only at cluster version 3 (Docs/Decisions/0224).
+/// batch that has one of them. Only sessions execute it (Docs/Decisions/0224).
 package struct ComputedWrite: Equatable, Sendable {
   package enum Key: Equatable, Sendable {
     /// See `URLText`.
@@ -73,9 +73,6 @@ package struct ComputedWrite: Equatable, Sendable {
     case .deleteRange: "delete range"
     }
   }
-
-  /// The feature that needs cluster version 3, for an error message.
-  package static let feature = "An increment, an insert with a generated key or the deletion of a range"
 }
 
 extension ComputedWrite.Action {

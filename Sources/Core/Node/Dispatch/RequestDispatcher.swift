@@ -119,9 +119,6 @@ final class RequestDispatcher {
     switch operation {
     case .createTable(let body):
       let description = try TableDescription.parse(body)
-      guard description.database == nil && !description.ownsDefaultReplicas || catalog.clusterVersion >= .third else {
-        throw Rejection(.notSupported, "The options of this table require cluster version 3.", table: description.name)
-      }
       try catalog.checkColocation(of: description)
       lane.commands.createTable(
         description, initialVoters: try placementAdvisor.initialVoters(for: description).map(\.initialVoter))
@@ -151,10 +148,8 @@ final class RequestDispatcher {
       try retention.admit(command)
       lane.commands.subscription(command)
     case .replicaRule(let command):
-      try catalog.require(.third, for: "Changing the number of replicas")
       lane.commands.replicaRule(command)
     case .settingCommand(let command):
-      try catalog.require(.third, for: "A cluster setting")
       lane.commands.setting(command)
     case .upgradeCommand(let command):
       try catalog.require(command.requiredVersion, for: "The command")

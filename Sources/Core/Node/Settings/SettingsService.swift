@@ -29,11 +29,7 @@ final class SettingsService {
     }
   }
 
-  /// The version is checked before the command leaves this node, because an old leader cannot decode it.
   private func propose(_ command: SettingCommand, _ run: FeedRun) {
-    do throws(Rejection) { try lane.catalog.require(.third, for: "A cluster setting") } catch {
-      return run.fail(Problem(error, of: .settings(change: command)))
-    }
     router.setStage(.coordinating(mayTakeEffect: true), of: run.handle)
     client.call(.settingCommand(command), until: run.deadline) { [self] reply in
       if let problem = reply.problem { return run.fail(problem) }

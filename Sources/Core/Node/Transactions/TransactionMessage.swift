@@ -9,7 +9,7 @@ package enum TransactionMessage: Equatable, Sendable {
   case report(TransactionReport)
   /// Releases the locks that a transaction acquired in these generations, or with nil all of them.
   case unlock(ShardID, TransactionID, generations: Range<UInt32>?)
-  /// A new leader's request to reclaim the locks of earlier terms, and the reply that none is left. They need cluster version 3.
+  /// A new leader's request to reclaim the locks of earlier terms, and the reply that none is left.
   case reclaimLocks(ShardID, Term)
   case locksReclaimed(ShardID, Term)
   /// Revokes a lease on a catalog's version, and confirms that.

@@ -175,7 +175,7 @@ extension Entry {
 
 extension AppendReply {
   /// The bits of the byte after the capacity. The promise follows that byte unless it is the standard one. Another promise
-  /// needs a cluster setting, and therefore cluster version 3.
+  /// needs a cluster setting.
   private enum Flag {
     static var quiesces: UInt8 { 1 }
     static var hasPromise: UInt8 { 2 }

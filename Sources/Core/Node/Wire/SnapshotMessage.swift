@@ -55,7 +55,7 @@ package struct SnapshotOffer: Equatable, Sendable {
   /// The number of entries in the tree. `bytes` is the total size of their keys and values.
   package var entries: UInt64
   package var bytes: UInt64
-  /// Set if the sender transfers in rounds, which needs cluster version 3.
+  /// Set if the sender transfers in rounds.
   package var round: SnapshotRound?
 }
 

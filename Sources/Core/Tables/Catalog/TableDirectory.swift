@@ -40,7 +40,7 @@ package final class TableDirectory: Sendable {
 
   /// Creates a directory without a node's catalog.
   package init(
-    generation: UInt64, tables: [Table], isStandby: Bool, clusterVersion: ClusterVersion = .second,
+    generation: UInt64, tables: [Table], isStandby: Bool, clusterVersion: ClusterVersion = VersionRange.release.oldest,
     replicaCounts: ReplicaCounts = ReplicaCounts()
   ) {
     self.replicaCounts = replicaCounts
@@ -108,7 +108,7 @@ package final class TableDirectory: Sendable {
   /// Returns a table of SQL if it was created in another colocation group than its catalog's. Unlike a table that is detached later, it
   /// has had a `SchemaEpoch` from the start, so no schema change can have missed its schema key (Docs/Decisions/0205).
   package func groupedTable(named name: String) -> TableID? {
-    guard clusterVersion >= .third, let table = table(named: name), let database = table.description.database,
+    guard let table = table(named: name), let database = table.description.database,
       let group = table.description.colocation?.group, group != database
     else { return nil }
     return table.id
@@ -145,7 +145,7 @@ package final class TableDirectory: Sendable {
   /// Whether typed storage with this name may get a descriptor now. A restore of the cluster brings its own catalog, and the markers of
   /// restores are dropped without SQL.
   package func allowsDescriptor(for storage: String) -> Bool {
-    clusterVersion >= .third && !storage.hasPrefix(Catalog.restoreMarker)
+    !storage.hasPrefix(Catalog.restoreMarker)
       && table(named: Catalog.restoreMarker) == nil
   }
 }

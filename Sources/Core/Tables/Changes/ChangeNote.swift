@@ -1,8 +1,7 @@
 import FSEncoding
 import FSSchema
 
-/// A write that deletes its row, if there is one, and adds some bytes to the change index (Docs/Decisions/0237). It needs cluster
-/// version 3.
+/// A write that deletes its row, if there is one, and adds some bytes to the change index (Docs/Decisions/0237).
 ///
 ///     80 | text    a full disk admits it like a deletion
 ///     81 | text    a full disk rejects it like an insertion

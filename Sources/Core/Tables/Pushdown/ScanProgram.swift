@@ -17,7 +17,7 @@ package struct ScanProgram: Equatable, Sendable {
     case indexEntries
     /// The rows of a table that was created through the row API.
     case typedRows
-    /// The only column is the whole stored row. It needs cluster version 3.
+    /// The only column is the whole stored row.
     case wholeRows
   }
 
@@ -32,7 +32,7 @@ package struct ScanProgram: Equatable, Sendable {
     case bytes
     /// Bytes whose trailing spaces are ignored.
     case padded
-    /// A constant that is the right operand of a distance, and nothing else. It needs cluster version 3.
+    /// A constant that is the right operand of a distance, and nothing else.
     case query
 
     package var cellBytesMax: Int { self == .query ? ScanProgram.queryBytesMax : ScanProgram.cellBytesMax }
@@ -69,11 +69,11 @@ package struct ScanProgram: Equatable, Sendable {
     /// The right operand is a constant: a pattern of SQL's LIKE.
     case like
     /// The right operand is a constant count. Skips the row if that many rows of its block have a smaller, or a greater, value of the left
-    /// operand. A null is never skipped. These need cluster version 3.
+    /// operand. A null is never skipped.
     case keepLeast, keepGreatest
-    /// The distance of a column from a constant `query`, as a float. They follow the order of `Metric`, and need cluster version 3.
+    /// The distance of a column from a constant `query`, as a float. They follow the order of `Metric`.
     case euclidean, negativeInnerProduct, cosine, taxicab, hamming, jaccard, innerProduct, squaredEuclidean
-    /// Whether an entry of an approximate index passes the constant `CodeFilter`. It needs cluster version 3.
+    /// Whether an entry of an approximate index passes the constant `CodeFilter`.
     case hasBoundWithin
 
     package init(_ metric: Metric) {

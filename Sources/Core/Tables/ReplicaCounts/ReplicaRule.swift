@@ -61,7 +61,7 @@ extension ReplicaRule.Subject.Kind {
   fileprivate var settingPrefix: String { self == .database ? "replicas_of_database_" : "replicas_of_table_" }
 }
 
-/// Sets or removes one rule in the system shard. Repeating it has no effect. It needs cluster version 3.
+/// Sets or removes one rule in the system shard. Repeating it has no effect.
 ///
 ///     kind 1 | sized name | count 1, or FF to remove the rule
 package struct ReplicaRuleCommand: Equatable, Sendable {

@@ -15,7 +15,7 @@ import FSEncoding
 ///     7 exclusive                                 EXCLUSIVE                  2 3 4 5 6 7 8
 ///     8 update                 FOR UPDATE         ACCESS EXCLUSIVE         1 2 3 4 5 6 7 8
 ///
-/// From cluster version 3, FOR UPDATE takes `exclusive`, so that only the removal
+/// FOR UPDATE takes `exclusive`, so that only the removal
 /// of a key takes `update` (Docs/Decisions/0165).
 package enum LockMode: UInt8, CaseIterable, Sendable {
   case share = 1

@@ -8,11 +8,10 @@ package enum SequenceOperation: Hashable, Sendable {
   case read
   /// Like `read`, but first returns the leader's reserved values to the sequence, so that the stored counter is exact.
   case release
-  /// Like `take`, for a batch whose last values may be returned. `id` is random. It first returns values as `giveBack` does. It needs
-  /// cluster version 3.
+  /// Like `take`, for a batch whose last values may be returned. `id` is random. It first returns values as `giveBack` does.
   indirect case takeBatch(SequenceRule, count: Int, id: UInt64, returning: UnusedValues?)
   /// Makes the last values of a batch the next ones again, unless anything has happened to the counter since they were taken. Repeating it
-  /// has no further effect. It needs cluster version 3.
+  /// has no further effect.
   case giveBack(UnusedValues)
 
   package static let countMax = 1 << 20

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSStore
 
-/// A command of the system shard that sets or resets a cluster setting. It requires cluster version 3.
+/// A command of the system shard that sets or resets a cluster setting.
 ///
 ///     setting 1 | 0              reset
 ///     setting 1 | 1 | value 8    set

@@ -11,14 +11,14 @@ package struct ShardRequest: Equatable, Sendable {
     case get([[UInt8]], at: Timestamp?)
     /// Reads at most `limit` rows from the start of a range.
     case scan(KeyRange, limit: Int, at: Timestamp)
-    /// Like `scan` for each of some ranges of one table, until they have `limit` rows together. It needs cluster version 3.
+    /// Like `scan` for each of some ranges of one table, until they have `limit` rows together.
     case scanRanges([KeyRange], limit: Int, at: Timestamp)
     /// Runs a program on the committed rows at the start of a range, until it has returned `limit` rows. From cluster version 3 on,
     /// the limit may be that of several results.
     indirect case evaluate(KeyRange, ScanProgram, limit: Int, at: Timestamp)
     /// Locks rows, waiting if necessary, and reads their latest versions.
     case lock(LockRequest)
-    /// Takes locks again that the shard's previous leader has granted. It needs cluster version 3.
+    /// Takes locks again that the shard's previous leader has granted.
     indirect case reclaim(ReclaimRequest)
     /// Confirms that rows read at `since` are unchanged through the commit timestamp, and that their locks are held.
     case check([RowCheck], since: Timestamp?, through: Timestamp?)
@@ -39,7 +39,7 @@ package struct ShardRequest: Equatable, Sendable {
     case leaseVersion([UInt8])
     /// Revokes the leases on a catalog's version, which the transaction has locked. It is declined until they are all gone.
     case revokeLeases([UInt8])
-    /// Returns a `TableLease` on the key's table for the transaction's coordinator, or is declined. It needs cluster version 3.
+    /// Returns a `TableLease` on the key's table for the transaction's coordinator, or is declined.
     case leaseTable([UInt8])
 
     /// Stores writes as intents.
@@ -53,16 +53,15 @@ package struct ShardRequest: Equatable, Sendable {
     /// Prevents the transaction from committing in this shard unless it already has, and returns its status. The anchor of a parallel
     /// commit responds with `undecided` instead.
     case abort([UInt8])
-    /// Like `abort`, for a sender who knows that no commit has been or will be reported on the strength of the prepares alone. It needs
-    /// cluster version 3.
+    /// Like `abort`, for a sender who knows that no commit has been or will be reported on the strength of the prepares alone.
     case forceAbort([UInt8])
-    /// Returns the timestamp of a `CommitPart` if it is prepared, and is otherwise like `abort`. It needs cluster version 3.
+    /// Returns the timestamp of a `CommitPart` if it is prepared, and is otherwise like `abort`.
     case preventPrepare([UInt8], part: Int)
     /// Applies the transaction's outcome to some of its intents. A nil timestamp means that it was aborted.
     case resolve([UInt8], committedAt: Timestamp?)
     /// Tells the anchor that all other participants have recorded the commit.
     case forget([UInt8])
-    /// Like `forget`, for some transactions of one anchor. The request's transaction is the first. It needs cluster version 3.
+    /// Like `forget`, for some transactions of one anchor. The request's transaction is the first.
     case forgetAll([UInt8], [TransactionID])
     /// Takes the `TableLock` of the key's table in the key's shard, waiting for other transactions' intents.
     case lockTable([UInt8], anchor: [UInt8], generation: UInt32)
@@ -233,7 +232,7 @@ package struct LockRequest: Equatable, Sendable {
     /// It locks and reads nothing, and delays nobody. The response is `done` once the present holders of its first row are gone.
     case outsideQueue
     /// Whatever the request would wait for is a conflict. Unlike NOWAIT, that includes a committing writer with a compatible lock, so a
-    /// row is never older than an acknowledged commit. It requires cluster version 3.
+    /// row is never older than an acknowledged commit.
     case never
   }
 
@@ -250,7 +249,7 @@ package struct LockRequest: Equatable, Sendable {
   package var waits = true
   package var queueing = Queueing.untilGranted
   /// A table whose schema key the leader may also lock, in the mode `share` and in the next generation. The response then has a further
-  /// row. The request never waits for it. It requires cluster version 3.
+  /// row. The request never waits for it.
   package var ahead: TableID?
 
   /// False if the shard responds with a conflict instead of making the request wait for another transaction.
@@ -292,8 +291,7 @@ package struct RowWrite: Equatable, Sendable {
   package var mode = LockMode.update
   /// Whether a session has written the row under a lock on its descriptor, so that no `TableFence` applies.
   package var passesFence = false
-  /// Whether the transaction has not locked the new row, so that the leader does so before it proposes the command. It requires cluster
-  /// version 3.
+  /// Whether the transaction has not locked the new row, so that the leader does so before it proposes the command.
   package var takesLock = false
 
   package init(key: [UInt8], version: Timestamp?, row: [UInt8]?, generation: UInt32) {

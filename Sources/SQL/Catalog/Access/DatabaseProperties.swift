@@ -6,7 +6,7 @@ package struct DatabaseProperties: Codable, Equatable, Sendable {
   /// Whether roles other than its owner may copy it.
   package var isTemplate = false
   package var allowsConnections = true
-  /// The most sessions on one node, or nil for any number. It needs cluster version 3.
+  /// The most sessions on one node, or nil for any number.
   package var connectionLimit: Int?
   package var replicas: ReplicaChoices?
 

@@ -3,7 +3,7 @@ import FSSchema
 import FSTables
 
 /// The numbers of replicas that were chosen for a database, and for its existing storage (Docs/Decisions/0198). They are among the
-/// `DatabaseProperties`, and need cluster version 3.
+/// `DatabaseProperties`.
 package struct ReplicaChoices: Codable, Equatable, Sendable {
   /// A stored table whose number differs from that in its description.
   package struct Storage: Codable, Equatable, Sendable {

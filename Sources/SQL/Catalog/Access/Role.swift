@@ -8,7 +8,7 @@ package struct Role: Codable, Sendable {
     package var grantor: String
     /// Whether the member may grant the role to others.
     package var isAdministrator = false
-    /// The options INHERIT and SET, which need cluster version 3. Without the first, the member's attribute INHERIT decides. The
+    /// The options INHERIT and SET. Without the first, the member's attribute INHERIT decides. The
     /// second is nil instead of true.
     package var inherits: Bool?
     package var allowsSetRole: Bool?

@@ -2,7 +2,7 @@ import FSSQLTypes
 
 /// What the catalog keeps about an extension whose scripts have run. No node needs its files afterwards (Docs/Decisions/0228).
 ///
-/// It is stored as JSON, so renaming a property changes the format. Needs cluster version 3.
+/// It is stored as JSON, so renaming a property changes the format.
 package struct ExtensionContents: Codable, Sendable {
   /// The privileges that the scripts have left on a member. pg_dump writes only the changes from them.
   package struct InitialPrivileges: Codable, Sendable {

@@ -186,7 +186,7 @@ package struct ViewDescriptor: Codable, Sendable {
     package var usedColumns: [UInt16] = []
     /// Nil for an ordinary use of the name.
     package var use: Use?
-    /// For a system table: the version whose columns the query has, unless that is 15. Needs cluster version 3.
+    /// For a system table: the version whose columns the query has, unless that is 15.
     package var postgresVersion: PostgresVersion?
 
     package init(location: Int, oid: OID, columns: [Column]? = nil, hasAlias: Bool = false, usedColumns: [UInt16] = [])

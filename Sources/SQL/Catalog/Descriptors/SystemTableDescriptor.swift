@@ -42,13 +42,10 @@ package final class SystemTableDescriptor: Sendable {
   package let keys: [Key]
   /// Each version has its own descriptor, with the same OID.
   package let version: PostgresVersion
-  /// Whether release 1.1 lacks the table, so that no definition can use it before cluster version 3.
-  package let isNew: Bool
 
   package init(
-    oid: OID, schema: OID, name: String, columns: [Field], keys: [Key], version: PostgresVersion, isNew: Bool
+    oid: OID, schema: OID, name: String, columns: [Field], keys: [Key], version: PostgresVersion
   ) {
-    self.isNew = isNew
     self.version = version
     self.oid = oid
     self.schema = schema

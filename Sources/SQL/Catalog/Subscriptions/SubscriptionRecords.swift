@@ -15,7 +15,7 @@ package struct SubscriptionDescriptor: Codable, Sendable {
   package var cluster: String
   /// The connection string with its passwords. It is empty if `sealedConnection` has it.
   package var secretConnection = ""
-  /// The same as a `SealedSecret`. It requires cluster version 3.
+  /// The same as a `SealedSecret`.
   package var sealedConnection: String?
   /// The connection string without its passwords.
   package var shownConnection = ""

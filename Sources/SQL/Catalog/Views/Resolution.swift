@@ -3,7 +3,7 @@ import FSSQLTypes
 /// What the binder decided for the text of a view, a policy or a standard body, apart from its `references`
 /// (Docs/Decisions/0157). Binding the text again repeats these decisions instead of making new ones.
 ///
-/// It is stored as JSON, so renaming a property changes the format. Needs cluster version 3.
+/// It is stored as JSON, so renaming a property changes the format.
 package struct Resolution: Codable, Sendable {
   /// A built-in type by its name in `pg_type`, or a type of the catalog by its `dependency`, with `_` before it for an array.
   package struct TypeKey: Codable, Hashable, Sendable {

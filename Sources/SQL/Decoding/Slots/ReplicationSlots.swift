@@ -125,7 +125,6 @@ struct ReplicationSlots: SlotCommands {
       throw SQLError.unsupported(
         "the output plugin \"\(name.prefix(100))\"", hint: "Use pgoutput, test_decoding or wal2json.")
     }
-    if plugin != .pgoutput { try session.node.require(.third, for: "the output plugin \(name)") }
     return plugin
   }
 

@@ -44,7 +44,7 @@ package struct SlotRecord: Codable {
   /// Where decoding starts. It is never after `confirmed`.
   var restart = LogPosition(.zero, .zero)
   var confirmed = LogSequenceNumber.zero
-  /// Nil for pgoutput. The others require cluster version 3.
+  /// Nil for pgoutput.
   private var textualPlugin: PluginName?
 
   var plugin: PluginName { textualPlugin ?? .pgoutput }

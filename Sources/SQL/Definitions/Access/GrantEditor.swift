@@ -46,7 +46,6 @@ struct GrantEditor {
     let all = grant.isGrant && session.postgresVersion < .v17 ? object.kind.privileges : object.kind.laterPrivileges
     let whole = grant.privileges ?? all
     try check(whole, areAmong: object.kind.laterPrivileges, for: object.kind.rawValue)
-    if grant.isGrant, whole.contains(.maintain) { try session.require(.third, for: "The privilege MAINTAIN") }
     var parts: [Part] = whole.isEmpty ? [] : [(nil, whole)]
     for (name, privileges) in grant.columns {
       guard object.defaultsSchema == nil, let oid, let table = names.catalog.relation(oid)?.asTable else {
@@ -167,7 +166,6 @@ struct GrantEditor {
       let editor = RoutineEditor(SchemaEditor(session))
       return try list.map { name in
         if let function = try editor.findRevocableBuiltIn(name) {
-          try session.require(.third, for: "A privilege on a built-in function")
           return (nil, Securable(builtIn: function, in: session.transaction.database))
         }
         let routine = try editor.find(name)

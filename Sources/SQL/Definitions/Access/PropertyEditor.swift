@@ -81,7 +81,6 @@ struct PropertyEditor {
     let changed = try Settings().setting(name, to: value)
     let canonical = try changed.get(name).name
     try checkCanStore(name)
-    if changed.hasValueUnknownToOlderNodes(name) { try session.require(.third, for: "A default for \(canonical)") }
     defaults.set(canonical, to: value)
   }
 
@@ -108,14 +107,11 @@ struct PropertyEditor {
     }
   }
 
-  /// Release 1.1 would ignore a connection limit or a number of replicas, and lose it with the next change of the database.
-  /// Throws 55000 or 22023.
+  /// Throws 22023.
   func check(_ options: Syntax.DatabaseOptions) throws {
     if case let text?? = options.replicas {
       _ = try ReplicaChoices.count(parsing: text)
-      try session.require(.third, for: "REPLICAS of a database")
     }
-    if options.connectionLimit ?? -1 >= 0 { try session.require(.third, for: "CONNECTION LIMIT of a database") }
   }
 
   func setConnectionLimit(_ limit: Int, of database: DatabaseDescriptor) throws {

@@ -193,9 +193,6 @@ struct RoleEditor {
   }
 
   private func applying(_ options: MembershipOptions, to old: Role.Membership) throws -> Role.Membership {
-    if options.inherits != nil || options.allowsSetRole == false {
-      try session.require(.third, for: "The option INHERIT or SET of a membership")
-    }
     var new = old
     new.isAdministrator = options.isAdministrator ?? old.isAdministrator
     new.inherits = options.inherits ?? old.inherits

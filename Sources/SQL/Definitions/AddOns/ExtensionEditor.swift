@@ -24,7 +24,6 @@ struct ExtensionEditor {
     guard let provider = BuiltInExtension(rawValue: name) else {
       return try ScriptExtensionEditor(editor, requiredBy: dependents).create(name, options, ifNotExists: ifNotExists)
     }
-    if provider.isNew { try editor.session.require(.third, for: "the extension \(name)") }
     let exists = SQLError(.duplicateObject, "extension \"\(name)\" already exists")
     guard catalog.addOn(provider.oid) == nil else { return try editor.skip(exists, if: ifNotExists) }
     try editor.access.require(anyOf: .create, on: Securable(editor.transaction.database))

@@ -197,8 +197,7 @@ struct ObjectEditor {
     }
     switch (relation, object.part) {
     case (.table(let table), _) where table.isImplicit, (.index(_, let table), _) where table.isImplicit:
-      _ = try TableConverter(editor).convert(table)
-      try update(object, change)
+      throw editor.lacksDescriptor(for: "changing table \"\(table.name)\"")
     case (.table(var table), .whole):
       (table.name, table.schema, table.owner, table.comment) = try changed(
         table.name, table.schema, table.owner, table.comment, relation.kind)

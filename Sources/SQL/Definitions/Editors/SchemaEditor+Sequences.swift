@@ -45,13 +45,9 @@ extension SchemaEditor {
   }
 
   /// Gives a new definition a copy of the counter, so that a rollback also undoes the values that were taken by it.
-  ///
-  /// Release 1.1 takes values without a lock, and the copy would repeat them. Until no such node can exist, the counter is kept.
   private func continueCounter(of sequence: inout SequenceDescriptor) throws {
-    let copies = node.directory.clusterVersion >= .third
-    let counter = try Sequences.read(sequence, releasesReserve: !copies, transaction)
+    let counter = try Sequences.read(sequence, transaction)
     try checkBounds(of: counter.value, "current", in: sequence)
-    guard copies else { return }
     try replaceCounter(of: &sequence)
     sequence.first = counter.value
     if counter.isUsed { try Sequences.store(counter, in: sequence, transaction) }

@@ -188,17 +188,16 @@ struct SchemaEditor {
 
   /// The transaction that is creating a table has locked only its name.
   private func nameOfImplicitTable(_ key: CatalogKey) -> CatalogKey? {
-    guard case .object(let oid) = key, oid >= TableDescriptor.firstImplicitOID, node.directory.clusterVersion >= .third
+    guard case .object(let oid) = key, oid >= TableDescriptor.firstImplicitOID
     else { return nil }
     return names.catalog.directoryEntry(withPart: oid).map { .name(schema: .publicSchema, $0.name) }
   }
 
   /// Returns the error for a feature that needs the descriptor of an implicit table, which cannot be adopted now.
-  func lacksDescriptor(for feature: String) -> any Error {
-    do { try node.require(.third, for: feature) } catch { return error }
-    return SQLError(
+  func lacksDescriptor(for feature: String) -> SQLError {
+    SQLError(
       .objectNotInPrerequisiteState, "\(feature) is not possible before the table is in the catalog",
-      hint: "Try again when the restore or the upgrade has finished.")
+      hint: "Try again when the restore has finished.")
   }
 
   /// Updates `names` with the transaction's own changes, and at read committed with those of others.
@@ -267,7 +266,7 @@ struct SchemaEditor {
     return nil
   }
 
-  /// Locks a table, and converts it if it cannot be adopted. Returns nil if there is none and `ifExists` is set.
+  /// Locks a table. Returns nil if there is none and `ifExists` is set.
   func lockTable(_ name: Syntax.Name, ifExists: Bool = false, for right: Right = .ownership) throws
     -> TableDescriptor?
   {
@@ -279,7 +278,13 @@ struct SchemaEditor {
     guard case .table(let table) = relation, table.materialized == nil else {
       throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table")
     }
-    return try TableConverter(self).convert(table)
+    return try requireDescriptor(of: table)
+  }
+
+  /// Returns a table that has been locked. Throws 55000 if it is still implicit.
+  func requireDescriptor(of table: TableDescriptor) throws -> TableDescriptor {
+    guard !table.isImplicit else { throw lacksDescriptor(for: "changing table \"\(table.name)\"") }
+    return table
   }
 
   /// Like `lockTable`, but also accepts a materialized view.
@@ -349,7 +354,6 @@ struct SchemaEditor {
   }
 
   func save(_ entry: CatalogEntry) throws {
-    try UpgradeGate(statement)?.check(entry)
     try RoleLocks(access, transaction).lock(newOwnerOf: entry, in: transaction.stored)
     transaction.changes.expiry.noteOwner(of: entry, in: transaction.stored)
     switch entry {

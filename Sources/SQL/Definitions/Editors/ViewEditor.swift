@@ -68,7 +68,7 @@ struct ViewEditor {
   /// Returns a view without its identity.
   func define(columns: [String], text: String) throws -> ViewDescriptor {
     let binder = Binder(editor.statement, names: editor.names)
-    let recorder = try makeRecorder()
+    let recorder = DefinitionRecorder(editor.statement, names: editor.names)
     binder.recorder = recorder
     binder.security.appliesPolicies = false
     let statement: StatementPlan
@@ -84,11 +84,6 @@ struct ViewEditor {
       oid: 0, schema: 0, name: "", owner: editor.identity.user,
       columns: try (statement.result ?? []).descriptors(named: columns), text: stored.text,
       references: stored.references, resolution: stored.resolution, primaryKeys: binder.primaryKeys.sorted())
-  }
-
-  func makeRecorder() throws -> DefinitionRecorder {
-    let storesResolution = try editor.node.isFinalized(at: .third)
-    return DefinitionRecorder(editor.statement, names: editor.names, storesResolution: storesResolution)
   }
 
   /// Applies the actions of ALTER TABLE that a view or a materialized view has. Throws 42809 for any other.

@@ -32,7 +32,6 @@ struct ExpiryEditor {
     for case .parameters(let list) in changes where list.count(where: { $0.name == last.name && $0.value != nil }) > 1 {
       throw SQLError.invalidParameter("parameter \"\(last.name)\" specified more than once")
     }
-    try editor.node.require(.third, for: "the parameter \"\(last.name)\"")
     guard !found.oid.isTemporary else { throw SQLError.unsupported("the expiry of rows in a temporary table") }
     guard let table = try editor.lockTable(name) else { return }
     let column = try last.value.map { table.columns[try table.position(of: Syntax.Name(name: $0))].id }

@@ -21,7 +21,6 @@ struct ScriptExtensionEditor {
     let exists = SQLError(.duplicateObject, "extension \"\(name)\" already exists")
     guard catalog.installedExtension(named: name) == nil else { return try editor.skip(exists, if: ifNotExists) }
     let files = try files(of: name)
-    try editor.session.require(.third, for: "An extension that is not built in")
     let version = try version(options.first { $0.name == "new_version" }?.values.first, of: files)
     guard let path = files.installationPath(to: version) else {
       throw SQLError.invalidParameter(

@@ -36,11 +36,10 @@ struct InheritanceEditor {
     return try catalog.inheritors(of: editor.lockTable(oid))
   }
 
-  /// Locks the tables of INHERITS. Throws 42501, 42809, 42P07, or 55000 before cluster version 3.
+  /// Locks the tables of INHERITS. Throws 42501, 42809 or 42P07.
   func lockParents(_ names: [Syntax.Name]) throws -> [TableDescriptor] {
     var parents: [TableDescriptor] = []
     for name in names {
-      try editor.session.require(.third, for: "table inheritance")
       try lockTables(above: name, for: .ownership)
       guard let parent = try editor.locking(.againstWriters).lockTable(name) else {
         preconditionFailure("a missing table is an error")

@@ -217,7 +217,7 @@ struct PublicationEditor {
   /// have recorded nothing, and later ones notice the publication (Docs/Decisions/0238).
   private func awaitWriters(of published: [TableDescriptor]) throws {
     let oids = Set(published.filter { $0.isPublishable && !$0.isImplicit && !$0.isPartitioned }.map { $0.oid }).sorted()
-    guard !oids.isEmpty, try editor.node.isFinalized(at: .third) else { return }
+    guard !oids.isEmpty else { return }
     try tables.lock(oids.map { CatalogKey.object($0) }, SessionLock(tables.schemaLock.mode))
     // A table may have been dropped meanwhile.
     for var table in oids.compactMap({ catalog.table($0) }) {
@@ -295,7 +295,7 @@ struct PublicationEditor {
     if case .table = try editor.names.relation(name), case .table(let table)? = try tables.lockRelation(name),
       table.isPublishable
     {
-      return try TableConverter(editor).convert(table)
+      return try editor.requireDescriptor(of: table)
     }
     throw SQLError(
       .invalidParameterValue, "cannot add relation \"\(name.name)\" to a publication",

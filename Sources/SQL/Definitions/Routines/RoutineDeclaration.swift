@@ -167,7 +167,6 @@ struct RoutineDeclaration {
     try session.access.checkCanSet(name)
     let value = try values.map { try Settings.value(of: name, listing: $0) } ?? session.show(name).value
     let changed = try session.settings.current.setting(name, to: value)
-    if changed.hasValueUnknownToOlderNodes(name) { try session.require(.third, for: "SET \(name) for a routine") }
     return RoutineDescriptor.Setting(name: try changed.get(name).name, value: value)
   }
 
@@ -175,7 +174,7 @@ struct RoutineDeclaration {
 
   /// Gives a standard body its stored form.
   private func resolveBody(of routine: inout RoutineDescriptor) throws {
-    let recorder = try ViewEditor(editor).makeRecorder()
+    let recorder = DefinitionRecorder(editor.statement, names: editor.names)
     let stored = try recorder.definition(of: routine.source, references: references(inBodyOf: routine, recorder))
     routine.source = stored.text
     routine.references = stored.references

@@ -23,13 +23,12 @@ struct GroupChooser {
 
   private var database: String { editor.transaction.database.colocationGroup }
 
-  /// Places a table without a parent as the session's `filestore.shard_by` says. Throws 55000 before cluster version 3.
+  /// Places a table without a parent as the session's `filestore.shard_by` says.
   func place(_ sharding: inout Sharding, in schema: OID, isPartitioned: Bool) throws {
     sharding.automaticGroup = nil
     sharding.groupsPartitions = false
     let shardBy = editor.settings.current.shardBy
     guard sharding.colocation == nil, !schema.isTemporary, shardBy != .database else { return }
-    try editor.node.require(.third, for: "\(ShardBy.parameterName) = '\(shardBy.rawValue)'")
     if shardBy == .partition {
       sharding.groupsPartitions = isPartitioned
     } else {

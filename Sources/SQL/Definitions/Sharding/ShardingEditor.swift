@@ -22,7 +22,7 @@ struct ShardingEditor {
     changes.compactMap { if case .parameters(let list) = $0 { list } else { nil } }
   }
 
-  /// Returns the sharding of the table that is being created. Throws 22023, 0A000 or 55000.
+  /// Returns the sharding of the table that is being created. Throws 22023 or 0A000.
   func sharding(ofNew name: String, in schema: OID, _ partitioning: Syntax.Partitioning?, parent: TableDescriptor?)
     throws -> Sharding
   {
@@ -130,11 +130,10 @@ struct ShardingEditor {
     return true
   }
 
-  /// Returns the sharding of a table in `schema` after some lists of parameters. Throws 22023, 0A000 or 55000.
+  /// Returns the sharding of a table in `schema` after some lists of parameters. Throws 22023 or 0A000.
   private func applying(_ lists: [[Syntax.StorageParameter]], to original: Sharding, in schema: OID) throws -> Sharding
   {
-    guard let first = lists.joined().first(where: { $0.shardingOption != nil }) else { return original }
-    try editor.node.require(.third, for: "the parameter \"\(first.name)\"")
+    guard lists.joined().contains(where: { $0.shardingOption != nil }) else { return original }
     var sharding = original
     for list in lists { try Self.apply(list, to: &sharding) }
     do throws(Rejection) { try sharding.validate() } catch {

@@ -16,7 +16,6 @@ struct StatisticsEditor {
   init(_ editor: SchemaEditor) { self.editor = editor }
 
   func create(_ syntax: Syntax.Statistics) throws {
-    try editor.node.require(.third, for: "CREATE STATISTICS")
     let place = try syntax.name ?? editor.qualifiedName(editor.names.relation(syntax.table))
     let schema = try editor.creationSchema(for: place)
     guard let table = try editor.locking(.besideWriters(removesStorage: false)).lockIndexableTable(syntax.table) else {

@@ -79,9 +79,7 @@ struct TableAnalyzer {
     for case (let id, let values?) in zip(ids, sample.values) {
       try editor.node.checkInterrupt()
       let detail = max(1, min(50, 1_600 / ids.count))
-      var column = ColumnStatistics(id: id, sample: values, tableRows: result.rows, detail: detail)
-      if editor.statement.clusterVersion < .third { column.averageBytes = nil }
-      result.columns.append(column)
+      result.columns.append(ColumnStatistics(id: id, sample: values, tableRows: result.rows, detail: detail))
     }
     for (object, definition) in editor.names.catalog.statisticsObjects(of: table.oid) where definition.target != 0 {
       let keys = definition.columns + definition.expressions.compactMap { result.id(ofExpression: $0.text) }

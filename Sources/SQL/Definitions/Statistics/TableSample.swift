@@ -35,9 +35,7 @@ struct TableSample {
     self.editor = editor
     let binder = Binder(editor.statement, names: editor.names)
     columns = binder.scope(for: table).columns
-    expressions =
-      editor.statement.clusterVersion < .third
-      ? [] : MeasuredExpression.all(of: table, columns: columns, includingIndexes: true, binder)
+    expressions = MeasuredExpression.all(of: table, columns: columns, includingIndexes: true, binder)
     leaves = try editor.names.catalog.stored.leaves(of: table).map {
       ($0, try editor.transaction.layout(of: $0.ignoringCollatorVersions), try $0.positions(ofColumnsOf: table))
     }

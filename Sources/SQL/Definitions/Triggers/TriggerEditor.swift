@@ -133,7 +133,7 @@ struct TriggerEditor {
       throw editor.names.missingSchema(of: syntax.relation) ?? editor.names.missingRelation(syntax.relation)
     }
     try Self.checkKind(of: syntax, on: relation)
-    if case .table(let table) = relation { relation = .table(try TableConverter(editor).convert(table)) }
+    if case .table(let table) = relation { relation = .table(try editor.requireDescriptor(of: table)) }
     guard let table = relation.asTable, table.materialized == nil else {
       throw SQLError(.wrongObjectType, "relation \"\(syntax.relation.name)\" cannot have triggers")
     }

@@ -117,10 +117,7 @@ final class FeedSources {
   }
 
   private func namedSource(_ stored: Table) throws -> FeedSource? {
-    var mayHaveDescriptor: Bool {
-      let directory = call.node.engine.directory
-      return directory.clusterVersion >= .third && CatalogTable(.standard, in: directory) != nil
-    }
+    var mayHaveDescriptor: Bool { CatalogTable(.standard, in: call.node.engine.directory) != nil }
     if namedSources.isEmpty, !mayHaveDescriptor { try call.node.perform(.refreshDirectory) }
     guard mayHaveDescriptor else { return nil }
     let current = try reading(.standard) { transaction in

@@ -176,7 +176,6 @@ final class RowCall {
   /// Keeps the call from returning to the node. The fence that it has met may be one that a failed node has left.
   func noteRejection() {
     hasMetFence = true
-    guard node.directory.clusterVersion >= .third else { return }
     _ = request.operation.allSatisfyTables { name, _ in
       if !StorageName.isStored(name), node.directory.table(named: name) != nil { node.requestLowering(ofFence: name) }
       return true

@@ -57,7 +57,6 @@ struct RowWrites {
   }
 
   func run(once key: IdempotencyKey?) throws -> Reply {
-    if operation.isComputedWrite { try requireVersionForComputedWrites() }
     var write: IdempotentWrite?
     do {
       return reply(
@@ -95,14 +94,6 @@ struct RowWrites {
     }
   }
 
-  private func requireVersionForComputedWrites() throws {
-    do { try call.node.require(.third, for: ComputedWrite.feature) } catch let error as SQLError
-      where error.state == .objectNotInPrerequisiteState
-    {
-      throw Problem(error, codes: [(error.state.code, .notSupported)])
-    }
-  }
-
   private var fingerprint: UInt64 {
     var writer = ByteWriter()
     operation.encode(into: &writer)
@@ -112,7 +103,7 @@ struct RowWrites {
 
   /// Returns the write that the node would execute for this request without a fence, if it could.
   private func equivalentWrite(_ steps: [Step]) -> TypedWrite? {
-    guard call.node.directory.clusterVersion >= .third, call.request.scope.lease == nil, !operation.isComputedWrite
+    guard call.request.scope.lease == nil, !operation.isComputedWrite
     else { return nil }
     var changes: [TypedWrite.Change] = []
     for step in steps {

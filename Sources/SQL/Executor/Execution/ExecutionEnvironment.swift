@@ -17,7 +17,6 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   /// Returns the value of a parameter that is defined as an integer.
   func integerSetting(_ name: String) throws -> Int
   /// The cluster's version as of the last request, so it may be too low.
-  var clusterVersion: ClusterVersion { get }
 
   // MARK: Tables
 

@@ -70,10 +70,10 @@ struct ShardTopN {
   }
 
   /// Returns the program for the shards, or nil if it cannot be narrowed in this run. `query` computes that of `distance`.
-  func narrow(_ program: ScanProgram, at position: Int, query: ScalarExpression?, _ version: ClusterVersion) throws
+  func narrow(_ program: ScanProgram, at position: Int, query: ScalarExpression?) throws
     -> ScanProgram?
   {
-    guard let count = limit.count, count > 0, count <= Self.countMax, version >= .third else { return nil }
+    guard let count = limit.count, count > 0, count <= Self.countMax else { return nil }
     let opcode: ScanProgram.Opcode = isDescending ? .keepGreatest : .keepLeast
     guard let distance, let query else { return program.keeping(count, opcode, of: position) }
     var constant = ScanProgram.Value(.query, cell: nil)

@@ -80,8 +80,8 @@ extension FunctionTable {
     add("+", [.interval, .interval], .interval) { .interval(try $0[0].interval.adding($0[1].interval)) }
     add("-", [.interval, .interval], .interval) { .interval(try $0[0].interval.adding($0[1].interval, sign: -1)) }
     add("-", [.interval], .interval) { .interval(try $0[0].interval.negated()) }
-    addCommutative("*", .interval, .float8, .interval) { interval, factor, context in
-      try context.allowing(interval.interval.scaled { $0 * factor.float })
+    addCommutative("*", .interval, .float8, .interval) { interval, factor, _ in
+      .interval(try interval.interval.scaled { $0 * factor.float })
     }
     add("/", [.interval, .float8], .interval) { call in
       guard call[1].float != 0 else { throw SQLError.divisionByZero }
@@ -103,9 +103,9 @@ extension FunctionTable {
       type == .timestamptz ? context.timeZone : .utc
     }
     /// Returns the difference between two times, unless both are finite.
-    @Sendable func infiniteDifference(_ a: Int64, _ b: Int64, _ context: any FunctionContext) throws -> Datum? {
+    @Sendable func infiniteDifference(_ a: Int64, _ b: Int64) throws -> Datum? {
       func sign(_ time: Int64) -> Int { time.isInfiniteTime ? Int(time.signum()) : 0 }
-      return try Interval.infiniteSum(sign(a), -sign(b)).map { try context.allowing($0) }
+      return try Interval.infiniteSum(sign(a), -sign(b)).map(Datum.interval)
     }
     addCommutative("+", type, .interval, type, traits) {
       .int(try DateTimeValue.add($1.interval, to: $0.int, in: zone($2)))
@@ -114,13 +114,13 @@ extension FunctionTable {
       .int(try DateTimeValue.add($0[1].interval.negated(), to: $0[0].int, in: $0.zone))
     }
     add("-", [type, type], .interval) { call in
-      if let infinity = try infiniteDifference(call[0].int, call[1].int, call.context) { return infinity }
+      if let infinity = try infiniteDifference(call[0].int, call[1].int) { return infinity }
       let difference = try Interval(months: 0, days: 0, microseconds: Int128(call[0].int) - Int128(call[1].int))
       return .interval(try difference.justified(hours: true, days: false))
     }
     @Sendable func age(_ call: Call) throws -> Datum {
       let later = call.values.count == 2 ? call[0].int : 0
-      if let infinity = try infiniteDifference(later, call[call.values.count - 1].int, call.context) { return infinity }
+      if let infinity = try infiniteDifference(later, call[call.values.count - 1].int) { return infinity }
       var times = call.values.map { call.zone.local($0.int) }
       if times.count == 1 {
         let today = DateTimeValue.split(call.context.timeZone.local(call.context.transactionTime)).date

@@ -62,7 +62,6 @@ extension Binder {
     // The schema may have another name by now.
     guard !isInDefinition else { return true }
     guard names.reaches(provider, by: name) else { return false }
-    if recorder != nil { try context.require(.third, for: "the aggregate \(name.description) in a definition") }
     return true
   }
 

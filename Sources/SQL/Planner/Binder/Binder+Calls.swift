@@ -26,7 +26,6 @@ extension Binder {
       return try unresolvedCall(name, arguments, isAmbiguous: false)
     }
     activeRecorder?.note(function, named: name, for: types)
-    if function.isNew { try noteNewFeature("the \(function.isOperator ? "operator" : "function") \(name)") }
     // A conversion to `name` would truncate the other string, and keep its index from serving `tenant = current_user`.
     if function.comparison != nil, function.parameters[0] == .name,
       let position = types.firstIndex(where: { $0 == .varchar || $0 == .bpchar })

@@ -31,9 +31,6 @@ extension Binder {
       }
       try count(expression)
       security.columns.note(expression)
-      if recorder != nil || purpose == .bodyCheck, let construct = expression.newBuiltIn {
-        try noteNewFeature(construct)
-      }
       // Each field of a row has its own collation.
       if usesCollations, !isLenient, expression.operation != .row, expression.operation != .rowComparison {
         try CollationDerivation(of: expression.arguments, columns: columns).checkExplicit(resolver)
@@ -76,7 +73,7 @@ extension Binder {
     case .inList(let value, let list, let isNegated):
       return try inList(bound(value), list.map(bound), isNegated: isNegated, in: scope)
     case .isDistinct(let left, let right): return try isDistinct(bound(left), bound(right))
-    case .nullIf(let left, let right): return try nullIf(bound(left), bound(right), in: scope)
+    case .nullIf(let left, let right): return try nullIf(bound(left), bound(right))
     case .and(let operands): return Expression(.and, try operands.map { try truth($0, "AND") }, type: .bool)
     case .or(let operands): return Expression(.or, try operands.map { try truth($0, "OR") }, type: .bool)
     case .not(let operand): return Expression(.not, [try truth(operand, "NOT")], type: .bool)
@@ -99,7 +96,7 @@ extension Binder {
     case .cast(let operand, var name):
       if name.name.name == "xid8", name.name.schema == nil {
         // Tools of change capture combine such a literal with `pg_current_xact_id()`.
-        if case .string = operand.kind, lacksTransactionTypes { name.name.name = "int8" }
+        if case .string = operand.kind, followsPreviousRelease { name.name.name = "int8" }
         if case .call(let call) = operand.kind, isBindingStored, call.arguments.isEmpty,
           Self.transactionIDFunctions[call.name.name] != nil
         {
@@ -347,12 +344,10 @@ extension Binder {
 
   /// The result is the first operand, in the type that PostgreSQL's `=` takes. For some pairs of types, such as `date` and
   /// `timestamptz`, PostgreSQL has an operator and FileStore converts an operand. That conversion serves only the comparison.
-  private func nullIf(_ left: Expression, _ right: Expression, in scope: Scope) throws -> Expression {
+  private func nullIf(_ left: Expression, _ right: Expression) throws -> Expression {
     let test = try equality(left, right, in: "NULLIF")
     var value = test.arguments[0].withoutCollationKey
-    if value.type != left.type, left.type != .unknown, test.routine == nil,
-      !followsPreviousRelease, !definesForPreviousRelease(in: scope)
-    {
+    if value.type != left.type, left.type != .unknown, test.routine == nil, !followsPreviousRelease {
       let operators = PostgresBuiltins.resolve("=", [left.type.base, right.type.base])
       if operators.count == 1, operators[0].parameters[0] == left.type { value = left }
     }

@@ -152,7 +152,7 @@ extension Binder {
       if case .system = relation { readsSystemTables = true }
       let ids = relation.columns.map { column in
         var type = column.type
-        if type == .xid, lacksTransactionTypes { type = relation.identity.name == "pg_stat_activity" ? .int8 : .oid }
+        if type == .xid, followsPreviousRelease { type = relation.identity.name == "pg_stat_activity" ? .int8 : .oid }
         return newColumn(column.name, of: name, type: type, depth: scope.depth)
       }
       let tableOID = newColumn("tableoid", of: name, type: .oid, depth: scope.depth)

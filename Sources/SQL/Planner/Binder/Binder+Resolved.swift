@@ -30,11 +30,11 @@ extension Binder {
 
   /// Returns the object on which a definition depends because of a value of `regproc` or a similar type. Returns nil if the object
   /// is built in, or does not exist.
-  func object(_ oid: OID, of type: SQLType, allowingSchemas: Bool) -> OID? {
+  func object(_ oid: OID, of type: SQLType) -> OID? {
     let catalog = names.catalog
     switch type {
     case .regtype: return catalog.type(oid)?.dependency
-    case .regnamespace: return allowingSchemas && catalog.schema(oid)?.isBuiltIn == false ? oid : nil
+    case .regnamespace: return catalog.schema(oid)?.isBuiltIn == false ? oid : nil
     case _ where oid < 16_384: return nil
     case .regclass: return catalog.relation(oid)?.identity.oid
     case .regproc, .regprocedure: return catalog.routine(oid)?.oid
@@ -48,7 +48,7 @@ extension Binder {
     guard type.namesObject, let constant = node.constant, !constant.isNull else { return [] }
     let values: [Datum] = node.type.element == nil ? [constant] : constant.array.elements
     return values.filter { !$0.isNull }.compactMap {
-      object(OID(truncatingIfNeeded: $0.int), of: type, allowingSchemas: context.clusterVersion >= .third)
+      object(OID(truncatingIfNeeded: $0.int), of: type)
     }
   }
 

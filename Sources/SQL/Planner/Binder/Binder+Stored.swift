@@ -100,10 +100,7 @@ extension Binder {
     var stored = StoredExpression(text: try Deparser(self, isStored: true).text(expression))
     stored.columns = expression.freeColumns.compactMap { columns[$0].origin?.column }.sorted()
     var objects: Set<OID> = []
-    let gate = UpgradeGate(context)
-    try gate?.check(statements: "SELECT " + stored.text)
-    try expression.forEach { node in
-      if let gate, let construct = node.newConstruct { try gate.reject(construct) }
+    expression.forEach { node in
       if let routine = node.routine, routine.operation == nil { objects.insert(routine.declared.oid) }
       objects.formUnion(self.objects(namedBy: node))
       if let object = node.type.dependency { objects.insert(object) }
@@ -114,17 +111,9 @@ extension Binder {
     return stored
   }
 
-  /// Whether the text that is being bound was stored before cluster version 3. It keeps the types that release 1.1 gave it.
+  /// Whether the text that is being bound was stored before cluster version 3. It keeps the types that release 1.1 gave it, which has
+  /// `bigint` in place of `xid8`, and `oid` in place of `xid`.
   var followsPreviousRelease: Bool { view != nil && view?.resolution == nil }
-
-  /// Whether a new definition is being bound that nodes of release 1.1 may have to read. It gets the types that they will give it.
-  func definesForPreviousRelease(in scope: Scope) -> Bool {
-    if let activeRecorder { return !activeRecorder.storesResolution }
-    return scope.level.clause.isStored && !isBindingStored && context.clusterVersion < .third
-  }
-
-  /// Whether to bind as release 1.1 does, which has `bigint` in place of `xid8`, and `oid` in place of `xid`.
-  var lacksTransactionTypes: Bool { followsPreviousRelease || context.clusterVersion < .third }
 
   /// The functions that have returned a `bigint` in release 1.1, and those that still do. Never iterated.
   static let transactionIDFunctions = [
@@ -134,23 +123,10 @@ extension Binder {
   /// Gives a call of `pg_current_xact_id` the type that it has in the definitions of release 1.1. A newer stored expression casts
   /// the call to `xid8`, and does not get here.
   func withPreviousType(_ value: Expression) throws -> Expression {
-    guard lacksTransactionTypes || isBindingStored, value.arguments.isEmpty,
+    guard followsPreviousRelease || isBindingStored, value.arguments.isEmpty,
       let previous = value.function.flatMap({ Self.transactionIDFunctions[$0.name] })
     else { return value }
     return try call(previous, [])
-  }
-
-  /// Notes a construct that release 1.1 cannot bind, or binds to another type. Throws 55000 if it is part of a new view, policy or
-  /// standard body that nodes of that release may still have to read.
-  func noteNewConstruct(_ description: @autoclosure () -> String) throws {
-    guard activeRecorder?.storesResolution == false else { return }
-    try UpgradeGate(context)?.reject(description())
-  }
-
-  /// Like `noteNewConstruct`, for a feature that release 1.1 always rejects. It also applies to the quoted body of a new routine.
-  func noteNewFeature(_ description: @autoclosure () -> String) throws {
-    guard activeRecorder != nil || purpose == .bodyCheck && !isInView && !isBindingStored else { return }
-    try UpgradeGate(context)?.reject(description())
   }
 
   package func rule(for index: IndexDescriptor, of table: TableDescriptor, columns ids: [ColumnID]) throws -> IndexRule
@@ -227,10 +203,7 @@ extension Binder {
       let columns = relation.columns.map { ViewDescriptor.Reference.Column(id: $0.id, name: $0.name) }
       var reference = ViewDescriptor.Reference(
         location: name.location, oid: relation.identity.oid, columns: columns, hasAlias: hasAlias)
-      if case .system(let table) = relation {
-        if table.version != .v15 { reference.postgresVersion = table.version }
-        if table.isNew { try noteNewConstruct("the system table \(table.name)") }
-      }
+      if case .system(let table) = relation, table.version != .v15 { reference.postgresVersion = table.version }
       references.append(reference)
       return (relation, nil)
     }
@@ -324,37 +297,6 @@ extension Binder {
       error.location = nil
       throw error
     }
-  }
-}
-
-extension Expression {
-  /// Describes this node if release 1.1 would not read its stored text as the same expression.
-  var newConstruct: String? {
-    switch operation {
-    case .constant(let constant) where JSONPath.hasNewerSyntax(in: constant.value, of: type):
-      return "a newer method of jsonpath"
-    case .nullIf:
-      guard let compared = arguments[1].arguments.first?.withoutCollationKey, compared.type != type else { return nil }
-      return "NULLIF that compares \(type.displayName) as \(compared.type.displayName)"
-    case .cast where type.isComposite && arguments[0].type.isComposite && arguments[0].type != type:
-      return "a cast from \(arguments[0].type.displayName) to \(type.displayName)"
-    default: return newBuiltIn
-    }
-  }
-
-  /// Describes the function or the type of this node, if release 1.1 lacks it.
-  var newBuiltIn: String? {
-    if let function = appliedFunction, routine == nil,
-      function.isNew || function.name == "pg_get_statisticsobjdef_expressions"
-    {
-      return "the \(function.isOperator ? "operator" : "function") \(function.name)"
-    }
-    if case .cast = operation, case let source = arguments[0].type,
-      Cast.isBetweenBytesAndInteger(source.element ?? source, type.element ?? type)
-    {
-      return "a cast from \(source.displayName) to \(type.displayName)"
-    }
-    return type.isNew ? "the type \(type.displayName)" : nil
   }
 }
 

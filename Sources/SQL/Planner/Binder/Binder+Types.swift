@@ -94,22 +94,11 @@ extension Binder {
     }
     if type.category != .string { try count(constant: value, replacing: literal) }
     guard !isInDefinition else { return value }
-    // Unlike the value, the text of a path has the form of its numbers.
-    if recorder != nil || purpose == .bodyCheck,
-      JSONPath.hasNewerSyntax(in: type == .jsonpath ? literal : value, of: type)
-    {
-      try noteNewFeature("newer syntax of jsonpath")
-    }
-    if recorder != nil || purpose == .bodyCheck, (type.element ?? type).isNumber, NumberSpelling.isNewer(literal.bytes)
-    {
-      try noteNewFeature("a number with underscores or in a base other than 10")
-    }
     recorder?.note(literal: literal.bytes, at: location, readAs: type, modifier: modifier, value: value)
     if type.namesObject, literal.bytes.first?.isDigit == false {
       if type == .regclass {
         references.append(.init(location: location, oid: OID(value.int)))
-      } else if let recorder, let object = object(OID(value.int), of: type, allowingSchemas: recorder.storesResolution)
-      {
+      } else if recorder != nil, let object = object(OID(value.int), of: type) {
         references.append(.init(location: location, oid: object))
       }
     }

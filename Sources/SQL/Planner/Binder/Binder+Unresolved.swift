@@ -73,7 +73,6 @@ extension Binder {
     guard signatures.contains(where: { $0.count == 1 }) || !routines.isEmpty, !signatures.contains([argument.type]),
       let cast = try castOrField(named: name, of: argument)
     else { return nil }
-    try noteNewConstruct("a cast that is written as a call of \(name.name)")
     return cast
   }
 

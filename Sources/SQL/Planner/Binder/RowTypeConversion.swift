@@ -42,7 +42,6 @@ struct RowTypeConversion {
       fields.firstIndex { $0.name == field.name && $0.type == field.type }
     }
     guard positions.count == wanted.count else { return nil }
-    try binder.noteNewConstruct("a cast from \(value.type.displayName) to \(type.displayName)")
     if positions.elementsEqual(fields.indices) { return Expression(.cast(isExplicit: false), [value], type: type) }
 
     guard !value.isVolatile else {

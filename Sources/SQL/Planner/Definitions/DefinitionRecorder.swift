@@ -34,13 +34,10 @@ package final class DefinitionRecorder {
   /// The elements of `calls`. Never iterated.
   private var knownCalls: Set<Resolution.Call> = []
   private var composites: [Resolution.Composite] = []
-  /// Whether the cluster may store a `Resolution`, and references to schemas.
-  let storesResolution: Bool
 
-  package init(_ context: any PlanningContext, names: NameResolver, storesResolution: Bool) {
+  package init(_ context: any PlanningContext, names: NameResolver) {
     self.context = context
     self.names = names
-    self.storesResolution = storesResolution
   }
 
   // MARK: - Decisions
@@ -75,10 +72,8 @@ package final class DefinitionRecorder {
 
   // MARK: - The stored form
 
-  /// `references` are those of the binder for `source`. Throws 0A000 if no single text has all the values of a literal, and
-  /// 55000 for syntax that the cluster cannot store yet.
+  /// `references` are those of the binder for `source`. Throws 0A000 if no single text has all the values of a literal.
   package func definition(of source: String, references: [ViewDescriptor.Reference]) throws -> Definition {
-    try UpgradeGate(context)?.check(statements: source)
     var editor = LiteralEditor(source)
     var constants: [Resolution.Constant] = []
     var constantTypes: [SQLType] = []
@@ -89,7 +84,7 @@ package final class DefinitionRecorder {
       {
         try editor.replaceLiteral(at: location, with: text)
       }
-      for reading in list where storesResolution {
+      for reading in list {
         guard let constant = try constant(for: reading, at: editor.newLocation(of: location)) else { continue }
         constants.append(constant)
         if !constantTypes.contains(reading.type) { constantTypes.append(reading.type) }
@@ -99,7 +94,7 @@ package final class DefinitionRecorder {
     for position in moved.indices { moved[position].location = editor.newLocation(of: moved[position].location) }
     return Definition(
       text: editor.text, references: moved + dependencies(on: constantTypes, beyond: references),
-      resolution: storesResolution ? Resolution(constants: constants, calls: calls, composites: composites) : nil)
+      resolution: Resolution(constants: constants, calls: calls, composites: composites))
   }
 
   /// A definition depends on the type of a constant, even if its text does not name that type.

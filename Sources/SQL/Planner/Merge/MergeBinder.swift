@@ -26,7 +26,6 @@ struct MergeBinder {
   init(
     _ binder: Binder, _ syntax: Syntax.Modification, _ clauses: [Syntax.MergeClause], in parent: Scope, isTopLevel: Bool
   ) throws {
-    if !isTopLevel { try binder.noteNewFeature("MERGE in a WITH query") }
     guard syntax.with?.isRecursive != true else { throw SQLError(.syntaxError, "MERGE cannot have WITH RECURSIVE") }
     try Self.checkAreReachable(clauses)
     let outer = try binder.bind(syntax.with, in: parent, isTopLevel: isTopLevel)
@@ -34,7 +33,6 @@ struct MergeBinder {
     guard kind == .table || kind == .index || kind == .view else {
       throw SQLError.unsupported("MERGE into the \(kind.rawValue) \"\(syntax.table.name)\"")
     }
-    if kind == .view { try binder.noteNewFeature("MERGE into a view") }
     let relation = try binder.changedRelation(syntax.table)
     binder.references.append(.init(location: syntax.table.location, oid: relation.identity.oid))
     let scope = Scope(parent: outer)

@@ -275,9 +275,7 @@ package struct Deparser {
       return Array(Hex.encode(bytes[...]).utf8)
     }
     let base = type.element ?? type
-    // Release 1.1 does not know that an expression can depend on a schema, so it gets the name.
-    let isNumbered =
-      base.isEnum || base.isOID && base != .oid && (base != .regnamespace || context.clusterVersion >= .third)
+    let isNumbered = base.isEnum || base.isOID && base != .oid
     guard isNumbered else { return try TextFormat.format(value, as: type, StandardStyleContext(context)) }
     guard case .array(var array) = value else { return Array(String(value.int).utf8) }
     array.elementType = .int8

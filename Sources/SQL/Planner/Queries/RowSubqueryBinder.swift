@@ -18,7 +18,6 @@ struct RowSubqueryBinder {
     guard outputs.count == row.arguments.count else {
       throw SQLError(.syntaxError, "subquery has too \(outputs.count > row.arguments.count ? "many" : "few") columns")
     }
-    try binder.noteNewConstruct("the comparison of a row with a subquery")
     let record = record(of: outputs, in: plan)
     let fields = try binder.fields(of: record)
     guard record.isVolatile, !record.freeColumns.isEmpty else {

@@ -69,7 +69,6 @@ final class ReturningBinder {
   private func range(named name: String) throws -> Scope.Range? {
     if let known = ranges.first(where: { $0.alias == name }) { return known }
     guard !binder.hasVariable(named: name) else { return nil }
-    try binder.noteNewFeature("OLD or NEW in RETURNING")
     let excluded: TriggerEvent = name == "old" ? .insert : .delete
     let columns = name == "old" ? try oldColumns() : target.source.visible
     var range = Scope.Range(

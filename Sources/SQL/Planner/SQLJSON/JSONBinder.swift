@@ -50,9 +50,7 @@ struct JSONBinder {
     }
   }
 
-  /// Throws 55000 in a definition that release 1.1 may have to read.
   func call(_ construct: JSONConstruct, _ arguments: [Expression], isStable: Bool = false) throws -> Expression {
-    try binder.noteNewConstruct("SQL/JSON")
     let returning = construct.returning
     // The checks of a domain must not run while the statement is planned.
     let function = construct.function(of: arguments.map { $0.type }, isStable: isStable || returning.type.hasDomains)

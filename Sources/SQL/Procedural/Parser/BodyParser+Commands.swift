@@ -242,7 +242,6 @@ extension BodyParser {
       guard item == .context || (item != .rowCount && item != .routine) == isStacked else {
         throw SQLError(.syntaxError, "diagnostics item \(item.rawValue.uppercased()) is not allowed in \(title)")
       }
-      if item == .routine { try upgradeGate?.reject("PG_ROUTINE_OID") }
       tokens.advance()
       items.append((target, item))
     } while tokens.take(",")

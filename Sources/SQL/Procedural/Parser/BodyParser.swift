@@ -93,13 +93,8 @@ struct BodyParser {
   func embedded(_ text: [UInt8], as form: EmbeddedSQL.Form) throws -> EmbeddedSQL {
     nested.session.charge(work: Parser.work(bytes: text.count + 16))
     try nested.session.checkInterrupt()
-    let embedded = try EmbeddedSQL(text, form, names)
-    try upgradeGate?.check(body: embedded.text, names: nested.names())
-    return embedded
+    return try EmbeddedSQL(text, form, names)
   }
-
-  /// Set while CREATE checks a body that nodes of release 1.1 may have to run.
-  var upgradeGate: UpgradeGate? { isValidating ? UpgradeGate(nested.session.statement) : nil }
 
   // MARK: - Blocks
 
@@ -263,7 +258,6 @@ struct BodyParser {
     if let builtIn = SQLType(name: syntax.name.name) { try Self.checkIsStorable(builtIn, in: name) }
     let (type, modifier) = try Binder(nested.session.statement, names: nested.names()).resolve(syntax)
     try Self.checkIsStorable(type, in: name)
-    try upgradeGate?.check(types: [type])
     return DeclaredType(type, modifier: modifier)
   }
 
@@ -276,7 +270,6 @@ struct BodyParser {
       try tokens.expect("]")
     }
     guard isArray else { return declared }
-    try upgradeGate?.reject("an array of %TYPE or %ROWTYPE")
     guard !declared.type.isPlainArray else { return declared }
     let type = try declared.type.arrayType()
     try Self.checkIsStorable(type, in: type.displayName)

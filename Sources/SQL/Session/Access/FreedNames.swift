@@ -20,7 +20,7 @@ package struct FreedNames {
 
   /// Called before a commit that seals this storage and takes privileges away.
   func record(_ sealed: [Table]) throws {
-    guard !sealed.isEmpty, node.directory.clusterVersion >= .third else { return }
+    guard !sealed.isEmpty else { return }
     let keys = try sealed.map { try key(of: $0.name) }
     _ = try transaction.storage.lock(keys, Self.lock)
     try transaction.storage.write(zip(keys, sealed).map { ($0, Self.row(of: $1)) })
@@ -28,7 +28,7 @@ package struct FreedNames {
 
   /// Called once the leases have expired. A row that is left only delays one creation.
   func release(_ sealed: [Table]) throws {
-    guard !sealed.isEmpty, node.directory.clusterVersion >= .third else { return }
+    guard !sealed.isEmpty else { return }
     let keys = try sealed.map { try key(of: $0.name) }
     try node.autonomously { storage in
       let rows = try storage.lock(keys, SessionLock(.update, waits: false))

@@ -40,7 +40,7 @@ package struct StorageCopies {
 
   /// The transaction has locked the catalog's version, so no other one holds the row.
   func write(in transaction: SQLTransaction) throws {
-    guard !copies.isEmpty, try transaction.node.isFinalized(at: .second) else { return }
+    guard !copies.isEmpty else { return }
     let changed = Set(transaction.changedRows.tables.filter { $0.rows > copiedRows[$0.oid, default: 0] }.map { $0.oid })
     var sources = Sources()
     for copy in copies where !copy.tables.contains(where: changed.contains) { sources[copy.target] = copy.source }

@@ -301,7 +301,7 @@ package final class Session {
       let value = bytes.part(range.lowerBound, range.count)
       let parsed =
         formats.isBinary(position)
-        ? try BinaryFormat.receive(value, as: type, state)
+        ? try BinaryFormat.receive(value, as: type)
         : try TextFormat.parse(untrusted: value, as: type, state)
       return type.hasDomains ? try admit(parsed, as: type) : parsed
     }

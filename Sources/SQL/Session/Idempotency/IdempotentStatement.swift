@@ -41,7 +41,6 @@ package struct IdempotentStatement {
   /// Calls `attempt`, which runs the statement with `Session.runUncommitted` and returns its encoded response. It is called again
   /// after a conflict, until `deadline`. Throws the statement's error, or one whose `cause` is `idempotency-mismatch`.
   package func run(until deadline: Instant, _ attempt: () throws -> [UInt8]) throws -> Response {
-    try node.require(.third, for: "An idempotency key for an SQL statement")
     let write = IdempotentWrite(key: key, anchor: try anchor(), fingerprint: fingerprint)
     try blocks.transaction.checkWritable("a statement with an idempotency key")
     let start = node.host.now

@@ -71,11 +71,7 @@ package struct InitialSettings {
     timer.charge(work: 64 + settings.sources.count)
     if Settings.readsFile(key, for: value) { timer.leaveLane() }
     if key == "role", value != "none" { try access.checkSetRole(value) }
-    let changed = try settings.initial.setting(name, to: value)
-    if key == PostgresVersion.parameterName, changed.postgresVersion != .v15 {
-      try node.require(.third, for: "\(key) = \(value)")
-    }
-    settings.initial = changed
+    settings.initial = try settings.initial.setting(name, to: value)
     settings.sources[key] = source
   }
 }

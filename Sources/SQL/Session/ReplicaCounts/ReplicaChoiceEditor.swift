@@ -34,9 +34,8 @@ package struct ReplicaChoiceEditor {
     try setCount(count)
   }
 
-  /// With nil, the database follows the cluster. Throws 55000.
+  /// With nil, the database follows the cluster.
   package func setCount(_ count: UInt32?) throws {
-    if count != nil { try node.require(.third, for: "REPLICAS of a database") }
     try update { $0.count = count }
   }
 

@@ -23,7 +23,6 @@ package struct ReplicaRulePublisher {
 
   /// Returns false if the rules may still differ, so that it has to run again.
   package func publish() -> Bool {
-    guard node.directory.clusterVersion >= .third else { return true }
     do {
       for _ in 0..<Self.roundsMax {
         let commands = try missingCommands()

@@ -63,11 +63,9 @@ package struct RecordedChanges {
     try add(object, row, isInitial: false)
   }
 
-  /// Implements `pg_logical_emit_message`. Throws 25006 on a standby, 54000, or 55000 before cluster version 3.
+  /// Implements `pg_logical_emit_message`. Throws 25006 on a standby, or 54000.
   package func emit(_ message: ChangeRecord.Message) throws {
-    let feature = "pg_logical_emit_message()"
-    if node.isStandby { try transaction.checkWritable(feature) }
-    try node.require(.third, for: feature)
+    if node.isStandby { try transaction.checkWritable("pg_logical_emit_message()") }
     guard message.prefix.utf8.count + message.content.count <= SQLLimits.valueBytesMax else {
       throw SQLError(.programLimitExceeded, "a logical message can have at most \(SQLLimits.valueBytesMax) bytes")
     }

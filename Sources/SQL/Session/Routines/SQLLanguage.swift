@@ -13,7 +13,6 @@ struct SQLLanguage: ProceduralLanguage {
     }
     do {
       let body = try SQLBody(routine, fields: routine.resultFields, statements)
-      try UpgradeGate(statements.session.statement)?.check(body: Array(routine.source.utf8), names: statements.names())
       // The types of polymorphic parameters are known only at a call.
       if !routine.isPolymorphic { try body.check(statements) }
     } catch let error as SQLError { throw error.adding(context: "SQL function \"\(routine.name)\"") }

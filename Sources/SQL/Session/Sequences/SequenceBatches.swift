@@ -53,9 +53,7 @@ final class SequenceBatches {
   func contains(_ key: [UInt8]) -> Bool { !batches.isEmpty && position(of: key) != nil }
 
   /// Whether `request` may be called for a further counter.
-  func canAdd(_ node: NodeClient) -> Bool {
-    isEnabled && batches.count < Self.batchesMax && node.directory.clusterVersion >= .third
-  }
+  var canAdd: Bool { isEnabled && batches.count < Self.batchesMax }
 
   /// Returns the next value of a batch, or nil if there is none that may still be used.
   func takeOne(of key: [UInt8], by rule: SequenceRule, in epoch: Epoch) -> SequenceValues? {

@@ -217,7 +217,7 @@ package final class Sequences {
       if let values = (node.host.local ?? node.returnToLane())?.execute(operation, onCounter: sequence.key) {
         return values
       }
-      guard !sequence.descriptor.oid.isTemporary, batches.canAdd(node) else {
+      guard !sequence.descriptor.oid.isTemporary, batches.canAdd else {
         return try Self.send(operation, to: sequence.key, node)
       }
     }
@@ -301,23 +301,20 @@ package final class Sequences {
   }
 
   /// Returns the sequence's latest state, which excludes the values that its leader has only reserved.
-  ///
-  /// - Parameter releasesReserve: Whether that state is stored too, as a new definition for the same counter requires. Otherwise, a
-  ///   failover could continue beyond the new limits.
-  package static func read(_ sequence: SequenceDescriptor, releasesReserve: Bool = false, _ transaction: SQLTransaction)
+  package static func read(_ sequence: SequenceDescriptor, _ transaction: SQLTransaction)
     throws -> SequenceCounter
   {
     transaction.session.sequences.batches.giveBackAll(transaction.node)
     let catalog = try transaction.catalogTable()
     let key = catalog.key(.counter(sequence.counter))
-    let counter = try send(releasesReserve ? .release : .read, to: key, transaction.node).counter
+    let counter = try send(.read, to: key, transaction.node).counter
     // A change since the snapshot may have replaced the counter, and the sweeper may even have removed it.
     if counter == nil || transaction.storage.isolation != .readCommitted, !sequence.oid.isTemporary,
       let row = try transaction.storage.getLatest([catalog.key(.object(sequence.oid))])[0],
       case .sequence(let current) = try transaction.stored.decode(row, of: sequence.oid),
       current.counter != sequence.counter
     {
-      return try read(current, releasesReserve: releasesReserve, transaction)
+      return try read(current, transaction)
     }
     return counter ?? SequenceCounter(value: sequence.first, isUsed: false)
   }

@@ -240,8 +240,6 @@ package final class SessionState: CatalogContext {
     try node.require(version, for: feature)
   }
 
-  package func requireInfiniteIntervals() throws { try require(.third, for: "An infinite interval") }
-
   package func oid(named name: String, as type: SQLType) throws -> OID {
     try node.engine.builtIns.oid(named: name, as: type, using: nil, self)
   }

@@ -494,17 +494,6 @@ package final class Settings {
     return .milliseconds(UInt64(time))
   }
 
-  /// Whether release 1.1 rejects the value that the parameter with this name has here. Storing it needs cluster version 3.
-  package func hasValueUnknownToOlderNodes(_ name: String) -> Bool {
-    switch name.asciiLowercased {
-    case "temp_file_limit": true
-    // That release would accept it as a custom parameter, and report another version than this one.
-    case PostgresVersion.parameterName: postgresVersion != .v15
-    case "transaction_timeout": transactionTimeout != nil
-    default: false
-    }
-  }
-
   /// The approximate memory of the changed values, in bytes.
   var byteCount: Int {
     values.reduce(transcoder == nil ? 0 : Transcoder.byteCount) { $0 + 128 + $1.key.utf8.count + $1.value.utf8.count }

@@ -156,7 +156,6 @@ extension StatementContext: PlanningContext {
     try node.require(version, for: feature)
   }
 
-  package func requireInfiniteIntervals() throws { try require(.third, for: "An infinite interval") }
   package func isSuperuser() throws -> Bool { try session.access.allows(\.isSuperuser) }
   package func makeConstantEvaluator() -> ConstantEvaluator { Evaluator(ExecutionContext(self, parameters: [])).value }
 }
@@ -178,7 +177,6 @@ extension StatementContext: ExecutionEnvironment {
   }
   package var usesKernels: Bool { settings.current.usesKernels }
   package var parallelWorkers: (perScan: Int, perLane: Int) { settings.current.parallelWorkers }
-  package var clusterVersion: ClusterVersion { node.directory.clusterVersion }
   package var now: Instant { node.host.now }
 
   package func similarityThreshold(_ measure: Trigrams.Measure) throws -> Double {
@@ -201,9 +199,7 @@ extension StatementContext: ExecutionEnvironment {
     // The table may have left its publication. Its later changes complete the versions of its earlier ones.
     if session.currentTransaction?.recorder?.hasDefinitions == true { return table.isPublishable }
     let directory = node.directory
-    guard isPublished || !directory.databasesDecodedWhole.isEmpty, directory.clusterVersion >= .third else {
-      return false
-    }
+    guard isPublished || !directory.databasesDecodedWhole.isEmpty else { return false }
     return isPublished || table.isPublishable && directory.databasesDecodedWhole.contains(database.colocationGroup)
   }
 

@@ -70,7 +70,7 @@ final class CatalogLocks {
     if raisesFences, lock.mode.conflicts(with: .share) {
       for table in tables { try TransactionFences(storage: storage, node: node).raise(table, to: .writes) }
     }
-    if lock.mode.conflicts(with: .keyShare), node.directory.clusterVersion >= .third {
+    if lock.mode.conflicts(with: .keyShare) {
       for table in tables where !table.referencedBy.isEmpty && !table.hasNamedStorage && !table.isPartitioned {
         guard node.directory.schemaKeyTable(named: table.storage) == nil,
           let stored = node.directory.table(named: table.storage)

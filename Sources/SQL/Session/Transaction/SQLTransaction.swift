@@ -441,7 +441,7 @@ package final class SQLTransaction {
     {
       try StorageFinder(self).checkStillHasNamedStorage(table)
     }
-    let layout = TableLayout(table, index: index ?? table.primaryKey, in: stored, at: node.directory.clusterVersion)
+    let layout = TableLayout(table, index: index ?? table.primaryKey, in: stored)
     try layout.checkCollators()
     return layout
   }

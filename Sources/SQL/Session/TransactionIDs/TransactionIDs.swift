@@ -65,7 +65,7 @@ package final class TransactionIDs {
   /// `xmax` is read first, so each lower ID belongs to a transaction that was registered before the nodes are asked. Those are listed
   /// that are still running, or have committed after the statement's timestamp.
   ///
-  /// Throws 55000 on a standby and before cluster version 3, 08006 if a node does not reply, and 72000 if one has forgotten a commit.
+  /// Throws 55000 on a standby, 08006 if a node does not reply, and 72000 if one has forgotten a commit.
   package func snapshot(of transaction: SQLTransaction) throws -> TransactionSnapshot {
     try transaction.storage.takeSnapshot()
     guard let timestamp = transaction.storage.statementSnapshot else {
@@ -112,7 +112,6 @@ package final class TransactionIDs {
   }
 
   private func checkAvailable(_ function: String) throws {
-    try node.require(.third, for: function)
     guard node.isStandby else { return }
     throw SQLError(
       .objectNotInPrerequisiteState, "\(function) is not available on a standby", hint: "Connect to the primary.")

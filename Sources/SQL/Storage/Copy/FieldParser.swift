@@ -105,7 +105,7 @@ package struct FieldParser {
     }
     let value =
       isBinary
-      ? try BinaryFormat.receive(field, as: type, environment)
+      ? try BinaryFormat.receive(field, as: type)
       : try TextFormat.parse([UInt8](copying: field), as: type, modifier: modifier, environment)
     return modifier < 0 ? value : try TypeModifier.apply(modifier, to: value, of: type, isExplicit: false)
   }

@@ -15,9 +15,6 @@ package enum DocumentFormat: UInt8, Sendable {
   /// accepts the same documents in both forms, and every stored document can be exported.
   private static var binaryBytesMax: Int { SQLLimits.valueBytesMax / 8 }
 
-  /// Returns the form in which new rows are written.
-  init(at version: ClusterVersion) { self = version >= .third ? .binary : .text }
-
   /// Appends a cell.
   package func append(_ document: JSONBView, to cell: inout [UInt8]) {
     guard self == .binary, document.bytes.count <= Self.binaryBytesMax else {

@@ -32,14 +32,6 @@ package enum RowCodec {
     _ = try cell.withUnsafeBytes { try Self.value($0, type) }
   }
 
-  /// Throws 55000 if a value has a `jsonpath` that release 1.1 cannot parse. For the rows of a cluster before version 3.
-  package static func checkPaths(in value: Datum, of type: SQLType) throws {
-    guard JSONPath.hasNewerSyntax(in: value, of: type) else { return }
-    throw SQLError(
-      .objectNotInPrerequisiteState, "storing a jsonpath with a method of PostgreSQL 17 requires cluster version 3",
-      hint: "Upgrade all nodes, and then run `fscluster upgrade finalize`.")
-  }
-
   /// Little-endian, without the bytes that only extend the sign.
   private static func append(_ integer: Int64, to cell: inout [UInt8]) {
     cell.appendFields(bytesMax: 8) { $0.write(UInt64(bitPattern: integer), length: byteCount(of: integer)) }

@@ -45,10 +45,7 @@ import FSTables
   private let encoder: TupleEncoder
   package let decoder: TupleDecoder
 
-  /// The layout writes what all nodes can read at the cluster version. It reads the rows of every version.
-  package init(
-    _ table: TableDescriptor, index: IndexDescriptor?, in stored: Table, at version: ClusterVersion = .second
-  ) {
+  package init(_ table: TableDescriptor, index: IndexDescriptor?, in stored: Table) {
     self.table = table
     self.index = index
     self.stored = stored
@@ -68,9 +65,7 @@ import FSTables
     nullsAreDistinct = index?.nullsAreDistinct ?? true
     let positions = isSecondary ? index?.coveredPositions(in: table) ?? [] : Array(table.columns.indices)
     // Entries are compared as bytes, so their form must not depend on when they were written.
-    encoder = TupleEncoder(
-      table, positions: positions, documents: isSecondary ? .text : DocumentFormat(at: version),
-      isReadByPreviousRelease: version < .third)
+    encoder = TupleEncoder(table, positions: positions, documents: isSecondary ? .text : .binary)
     decoder = TupleDecoder(table, positions: positions)
   }
 

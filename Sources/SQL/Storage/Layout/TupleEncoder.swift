@@ -9,8 +9,6 @@ struct TupleEncoder: Sendable {
     let position: Int
     let id: UInt64
     let type: SQLType
-    /// Whether its values can contain a `jsonpath`, which release 1.1 parses when it reads the row.
-    let checksPaths: Bool
   }
 
   private let columns: [Column]
@@ -21,14 +19,10 @@ struct TupleEncoder: Sendable {
   private static var bytesMax: Int { SQLLimits.rowBytesMax + 16 * SQLLimits.columnsMax }
 
   /// The positions are in ascending order.
-  init(_ table: TableDescriptor, positions: [Int], documents: DocumentFormat, isReadByPreviousRelease: Bool) {
+  init(_ table: TableDescriptor, positions: [Int], documents: DocumentFormat) {
     self.documents = documents
     let all = table.columns
-    columns = positions.map {
-      Column(
-        position: $0, id: UInt64(all[$0].id), type: table.cellType(at: $0),
-        checksPaths: isReadByPreviousRelease && JSONPath.canOccur(in: all[$0].type))
-    }
+    columns = positions.map { Column(position: $0, id: UInt64(all[$0].id), type: table.cellType(at: $0)) }
     lastColumn = UInt64(table.lastColumn)
   }
 
@@ -55,7 +49,6 @@ struct TupleEncoder: Sendable {
       case .bytes(let bytes) where column.type == .bytea:
         bytes.withUnsafeBytes { Self.append($0, id: column.id, to: &out) }
       case let value:
-        if column.checksPaths { try RowCodec.checkPaths(in: value, of: column.type) }
         var cell: [UInt8] = []
         cell.reserveCapacity(16)
         try RowCodec.append(value, as: column.type, documents: documents, to: &cell)

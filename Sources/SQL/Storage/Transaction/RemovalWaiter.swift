@@ -6,7 +6,7 @@ import FSTables
 /// that has only locked a row or changed its other columns, and leaves the existing keys unlocked (Docs/Decisions/0165).
 ///
 /// A delete and a change of a key lock the row in the mode `update`, which is the only one that conflicts with `accessShare`. An entry
-/// of a secondary index is locked only by its writers. It requires cluster version 3.
+/// of a secondary index is locked only by its writers.
 package struct RemovalWaiter {
   private let storage: StorageTransaction
 

@@ -13,10 +13,10 @@ extension LockMode {
     }
   }
 
-  /// The mode of a locking clause. From cluster version 3 on, `update` is left to the transactions that remove a key
+  /// The mode of a locking clause. `update` is left to the transactions that remove a key
   /// (`RemovalWaiter`), and FOR UPDATE takes `exclusive`, which conflicts with the same four row locks.
-  package init(clause strength: RowLock.Strength, at version: ClusterVersion) {
-    self = strength == .update && version >= .third ? .exclusive : LockMode(strength)
+  package init(clause strength: RowLock.Strength) {
+    self = strength == .update ? .exclusive : LockMode(strength)
   }
 }
 

@@ -103,7 +103,7 @@ final class ColumnMapping {
         // The third word of an array is the source's OID of its element type.
         bytes.patch(element.oid.bigEndian, at: 8)
       }
-      return try bytes.withUnsafeBytes { try BinaryFormat.receive($0, as: column.type, context) }
+      return try bytes.withUnsafeBytes { try BinaryFormat.receive($0, as: column.type) }
     } catch var error as SQLError {
       error.hint = "Run ALTER SUBSCRIPTION … SET (binary = false)."
       throw error

@@ -92,9 +92,8 @@ final class SubscriptionEditor {
 
   /// Encrypts the connection string that `setConnection` has set, if it has a password. The subscription must have its OID.
   private func encryptConnection(of definition: inout SubscriptionDescriptor) throws {
-    let version = session.node.directory.clusterVersion
-    guard definition.hasPlainPassword, version >= .third else { return }
-    try ConnectionVault(service).store(definition.secretConnection, in: &definition, at: version)
+    guard definition.hasPlainPassword else { return }
+    try ConnectionVault(service).store(definition.secretConnection, in: &definition)
     guard definition.hasPlainPassword else { return }
     session.notices.add(
       "the password is stored unencrypted, because node \(service.node) has no file ca/secret-keys", .warning,

@@ -45,7 +45,6 @@ final class PasswordKeeper {
     guard node.host.now >= nextCheck || revisions != checked else { return }
     nextCheck = node.host.now + Self.interval
     checked = revisions
-    guard node.directory.clusterVersion >= .third else { return }
     let vault = (definitions.isEmpty ? nil : try? ConnectionVault(service)) ?? .withoutKeys
     var problems: [PasswordProblem] = []
     for definition in definitions {
@@ -68,7 +67,7 @@ final class PasswordKeeper {
       guard var latest: SubscriptionDescriptor = try store.lock(.definition(oid), in: storage, waits: false),
         vault.shouldEncrypt(latest), let text = vault.connection(of: latest)
       else { return }
-      vault.store(text, in: &latest, at: node.directory.clusterVersion)
+      vault.store(text, in: &latest)
       try store.write(.definition(oid), latest.json, in: storage)
     }
   }

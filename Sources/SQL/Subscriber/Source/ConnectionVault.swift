@@ -15,7 +15,7 @@ package protocol SecretCipher: Sendable {
 
 /// Stores and retrieves the connection strings of subscriptions, with this node's keys as they were when it was made.
 ///
-/// A string with a password is encrypted from cluster version 3 on, if the node has `ca/secret-keys` (Docs/Decisions/0242).
+/// A string with a password is encrypted if the node has `ca/secret-keys` (Docs/Decisions/0242).
 struct ConnectionVault {
   /// Nil if the node has no key file.
   private let cipher: (any SecretCipher)?
@@ -34,10 +34,10 @@ struct ConnectionVault {
   private static func context(of definition: SubscriptionDescriptor) -> String { "subscription \(definition.oid)" }
 
   /// Sets the connection string of a subscription that has its OID and its `shownConnection`.
-  func store(_ text: String, in definition: inout SubscriptionDescriptor, at version: ClusterVersion) {
+  func store(_ text: String, in definition: inout SubscriptionDescriptor) {
     definition.secretConnection = text
     definition.sealedConnection = nil
-    guard version >= .third, let cipher, definition.hasPlainPassword else { return }
+    guard let cipher, definition.hasPlainPassword else { return }
     definition.sealedConnection = cipher.seal(text, context: Self.context(of: definition))
     definition.secretConnection = ""
   }

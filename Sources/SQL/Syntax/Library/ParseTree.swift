@@ -38,7 +38,7 @@ struct ParseTree {
         throw second.state != .syntaxError || second.location ?? 0 > first.location ?? 0 ? second : first
       }
     }
-    if hasMasks { tree.walk(nodes: { _ in }, strings: { Version15Lexis.unmask($0) }) }
+    if hasMasks { tree.walk(strings: { Version15Lexis.unmask($0) }) }
     return tree
   }
 
@@ -87,16 +87,12 @@ struct ParseTree {
 
   func free() { CriticalSection.run { fs_pg_free_tree(rootMessage) } }
 
-  /// Visits all nodes and strings, parents before their children. A string that is not empty comes from `malloc`.
-  func walk(
-    nodes visitNode: (Parser.Node) throws -> Void = { _ in },
-    strings visitString: (inout UnsafeMutablePointer<CChar>) throws -> Void = { _ in }
-  ) rethrows {
+  /// Visits all strings. A string that is not empty comes from `malloc`.
+  func walk(strings visitString: (inout UnsafeMutablePointer<CChar>) throws -> Void) rethrows {
     var pending = [rootMessage]
     while let message = pending.popLast() {
       if fs_pg_is_node(message) {
         let node = UnsafeMutableRawPointer(message).assumingMemoryBound(to: PgQuery__Node.self)
-        try visitNode(node)
         if let contents = fs_pg_node_contents(node) { pending.append(contents) }
         continue
       }

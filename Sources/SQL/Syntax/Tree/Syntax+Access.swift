@@ -149,7 +149,7 @@ package struct Privileges: OptionSet, Hashable, Codable, Sendable {
   package static let temporary = Privileges(rawValue: 1 << 9)
   package static let connect = Privileges(rawValue: 1 << 10)
   package static let execute = Privileges(rawValue: 1 << 11)
-  /// Needs cluster version 3. `SecurableKind.privileges` leaves it out, as PostgreSQL 15 lacks it.
+  /// `SecurableKind.privileges` leaves it out, as PostgreSQL 15 lacks it.
   package static let maintain = Privileges(rawValue: 1 << 12)
   /// Those that can be granted on single columns.
   package static let ofColumns: Privileges = [.insert, .select, .update, .references]

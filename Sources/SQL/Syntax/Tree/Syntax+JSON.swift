@@ -103,12 +103,6 @@ extension Syntax {
 }
 
 extension Syntax.JSON {
-  /// Whether a call with this many arguments has the form of a construct.
-  package static func isConstruct(_ name: Syntax.Name, argumentCount: Int) -> Bool {
-    Syntax.JSON(Syntax.Call(name: name, arguments: Array(repeating: Syntax.Expression(.null), count: argumentCount)))
-      != nil
-  }
-
   /// Returns the construct that a call stands for unless a user's function has its name. Without a clause of its own, a construct
   /// looks like a call, and is parsed as one (Docs/Decisions/0226).
   package init?(_ call: Syntax.Call) {

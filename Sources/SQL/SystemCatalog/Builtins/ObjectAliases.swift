@@ -81,12 +81,8 @@ struct ObjectAliases {
     if let type = PostgresBuiltins.type(named: name.name), name.modifiers.isEmpty, name.invalidModifier == nil {
       let oid = name.isArray ? type.array : type.oid
       if ImplementedBuiltins.hasType(oid) { return oid }
-      // Tools compare the types of columns with those that FileStore lacks. Release 1.1 could not bind such a view.
-      if oid != 0, type.kind != "c", type.kind != "d", statement.clusterVersion >= .third,
-        try resolver().findType(name.name) == nil
-      {
-        return oid
-      }
+      // Tools compare the types of columns with those that FileStore lacks.
+      if oid != 0, type.kind != "c", type.kind != "d", try resolver().findType(name.name) == nil { return oid }
     }
     return try Binder(statement, names: resolver()).resolve(name).type.oid
   }

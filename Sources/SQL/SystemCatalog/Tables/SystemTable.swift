@@ -51,13 +51,13 @@ package final class SystemTable: Sendable {
 
   /// Defines a table with the schema and the columns that it has in PostgreSQL. The OID defaults to the generated one.
   convenience init(
-    _ name: String, oid: OID? = nil, keys: Keys = [:], isNew: Bool = false, builtInRows: MakeRows? = nil,
+    _ name: String, oid: OID? = nil, keys: Keys = [:], builtInRows: MakeRows? = nil,
     rows: @escaping MakeRows
   ) {
     guard let table = PostgresTables.table(named: name) else { preconditionFailure("PostgreSQL has the table \(name)") }
     self.init(
       oid ?? table.oid, name, in: table.schema.oid, table.columns.map(PostgresTables.field), keys: Array(keys),
-      isNew: isNew, builtInRows: builtInRows, rows: rows)
+      builtInRows: builtInRows, rows: rows)
   }
 
   /// Defines a table of `pg_catalog` with columns of its own, as `name:type` pairs. The type defaults to `oid`.
@@ -88,13 +88,13 @@ package final class SystemTable: Sendable {
     }
     return SystemTable(
       descriptor.oid, descriptor.name, in: descriptor.schema, newColumns?.map(PostgresTables.field) ?? columns,
-      keys: named, version: version, isNew: descriptor.isNew, builtInRows: makeBuiltInRows.map(adapted),
+      keys: named, version: version, builtInRows: makeBuiltInRows.map(adapted),
       rows: adapted(makeRows))
   }
 
   private init(
     _ oid: OID, _ name: String, in schema: OID, _ fields: [Field], keys named: [(key: String, value: SystemKey)],
-    version: PostgresVersion = .v15, isNew: Bool = false, builtInRows: MakeRows?, rows: @escaping MakeRows
+    version: PostgresVersion = .v15, builtInRows: MakeRows?, rows: @escaping MakeRows
   ) {
     keys = fields.map { field in named.first { $0.key == field.name }?.value }
     let described = keys.enumerated().compactMap { position, key in
@@ -102,7 +102,7 @@ package final class SystemTable: Sendable {
     }
     precondition(described.count == named.count, "each key of \(name) is one of its columns")
     descriptor = SystemTableDescriptor(
-      oid: oid, schema: schema, name: name, columns: fields, keys: described, version: version, isNew: isNew)
+      oid: oid, schema: schema, name: name, columns: fields, keys: described, version: version)
     positionsByName = Dictionary(uniqueKeysWithValues: fields.enumerated().map { ($0.element.name, $0.offset) })
     makeRows = rows
     makeBuiltInRows = builtInRows

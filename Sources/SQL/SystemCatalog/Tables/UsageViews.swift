@@ -22,7 +22,7 @@ extension SystemTable {
         tables.append(measured("pg_\(family)_\(scope)_indexes", keys: keys) { isEmpty ? [] : try $0.indexRows() })
       }
       tables.append(
-        measured("pg_stat_xact_\(scope)_tables", keys: keys, isNew: true) { isEmpty ? [] : $0.unmeasuredTableRows() })
+        measured("pg_stat_xact_\(scope)_tables", keys: keys) { isEmpty ? [] : $0.unmeasuredTableRows() })
       tables.append(measured("pg_statio_\(scope)_sequences", keys: keys) { isEmpty ? [] : $0.sequenceRows() })
     }
     return tables
@@ -30,11 +30,11 @@ extension SystemTable {
 
   /// What FileStore does not measure is null, because a zero would be a wrong answer.
   private static func measured(
-    _ name: String, keys: Keys, isNew: Bool = false, _ rows: @escaping @Sendable (UsageViews) throws -> [Row]
+    _ name: String, keys: Keys, _ rows: @escaping @Sendable (UsageViews) throws -> [Row]
   )
     -> SystemTable
   {
-    SystemTable(name, keys: keys, isNew: isNew) { view in
+    SystemTable(name, keys: keys) { view in
       try rows(UsageViews(view: view)).map { known -> Row in
         var row = known
         for column in view.wantedColumns where row[column] == nil { row[column] = Datum.null }

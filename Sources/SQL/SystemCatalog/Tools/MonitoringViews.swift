@@ -11,25 +11,25 @@ enum MonitoringViews {
 
   static let tables: [SystemTable] = {
     var tables: [SystemTable] = [
-      SystemTable("pg_stat_ssl", isNew: true, rows: encryption),
-      SystemTable("pg_stat_gssapi", isNew: true) { view in
+      SystemTable("pg_stat_ssl", rows: encryption),
+      SystemTable("pg_stat_gssapi") { view in
         try sessions(view).map { record -> Row in ["pid": record.integer("pid").map(Datum.int) ?? .null] }
       },
-      SystemTable("pg_stat_database_conflicts", isNew: true) { view in
+      SystemTable("pg_stat_database_conflicts") { view in
         try view.node.databases().map { database -> Row in
           ["datid": .integer(database.oid), "datname": .text(database.name)]
         }
       },
       // FileStore has a log, so zeros would be wrong.
-      SystemTable("pg_stat_wal", isNew: true) { view in
+      SystemTable("pg_stat_wal") { view in
         [Row(Dictionary(view.wantedColumns.map { ($0, Datum.null) }) { first, _ in first })]
       },
     ]
     for name in ["pg_stat_bgwriter", "pg_stat_archiver", "pg_stat_recovery_prefetch"] {
-      tables.append(SystemTable(name, isNew: true) { [idleCounters($0)] })
+      tables.append(SystemTable(name) { [idleCounters($0)] })
     }
     for name in ["pg_stat_slru", "pg_file_settings", "pg_hba_file_rules", "pg_ident_file_mappings"] {
-      tables.append(SystemTable(name, isNew: true) { _ in [] })
+      tables.append(SystemTable(name) { _ in [] })
     }
     return tables
   }()

@@ -47,8 +47,6 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
   /// Whether a role other than a superuser may install it.
   package var isTrusted: Bool { self != .statementStatistics && self != .vector }
   package var isRelocatable: Bool { self != .plpgsql }
-  /// Whether release 1.1 lacks it.
-  package var isNew: Bool { self == .ltree || self == .intarray || self == .vector }
 
   /// Whether an extension has an operator with this symbol, which a dump qualifies with the extension's schema. Those on the types of
   /// `ltree`, `intarray` and `vector` are recognized by their operands instead.

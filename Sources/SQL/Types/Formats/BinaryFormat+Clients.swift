@@ -10,13 +10,13 @@ extension BinaryFormat {
     try append(mappingIntervals(in: value, of: type) { .interval($0.asFinite) }, as: type, to: &out)
   }
 
-  /// Like `parse`, for a value from outside the cluster. Also throws like `TypeContext.requireInfiniteIntervals`.
-  package static func receive(_ bytes: UnsafeRawBufferPointer, as type: SQLType, _ context: any TypeContext) throws
+  /// Like `parse`, for a value from outside the cluster.
+  package static func receive(_ bytes: UnsafeRawBufferPointer, as type: SQLType) throws
     -> Datum
   {
     let value = try parse(untrusted: bytes, as: type)
     guard type.mayContainIntervals else { return value }
-    return try mappingIntervals(in: value, of: type) { try context.allowing($0.asInfinite) }
+    return try mappingIntervals(in: value, of: type) { .interval($0.asInfinite) }
   }
 
   private static func mappingIntervals(in value: Datum, of type: SQLType, _ map: (Interval) throws -> Datum) throws

@@ -23,7 +23,7 @@ package enum TextFormat {
     case .uuid: return .bytes(try uuid(text))
     case .date, .time, .timestamp, .timestamptz: return .int(try DateTimeParser.parse(text, as: type, context))
     case .interval:
-      if let infinity = Interval(infinity: text) { return try context.allowing(infinity) }
+      if let infinity = Interval(infinity: text) { return .interval(infinity) }
       return .interval(
         try IntervalParser.parse(
           text, modifier: max(modifier, type.baseModifier), style: context.dateTimeStyle.intervals))
@@ -329,11 +329,4 @@ package enum TextFormat {
 extension TypeContext {
   /// Only a session can choose the escape format.
   package var escapesBytes: Bool { false }
-  package func requireInfiniteIntervals() throws {}
-
-  /// Returns a newly computed interval. Throws like `requireInfiniteIntervals`.
-  package func allowing(_ interval: Interval) throws -> Datum {
-    if !interval.isFinite { try requireInfiniteIntervals() }
-    return .interval(interval)
-  }
 }

@@ -84,8 +84,6 @@ package struct JSONPath: Sendable {
 
   package let isStrict: Bool
   package let expression: Expression
-  /// Whether the text has a method or a form of number that PostgreSQL 15, and so release 1.1, cannot parse.
-  package let hasNewerSyntax: Bool
 
   /// The byte that precedes the text in the binary form.
   static let binaryVersion: UInt8 = 1
@@ -94,7 +92,6 @@ package struct JSONPath: Sendable {
   package init(text: [UInt8]) throws {
     var parser = JSONPathParser(text)
     (isStrict, expression) = try parser.path()
-    hasNewerSyntax = parser.hasNewerSyntax
   }
 
   func text() throws -> [UInt8] {
@@ -102,24 +99,6 @@ package struct JSONPath: Sendable {
     if isStrict { printer.out.append("strict ") }
     try printer.append(expression, within: .sign)
     return printer.out
-  }
-}
-
-extension JSONPath {
-  /// Whether values of a type can contain a path.
-  package static func canOccur(in type: SQLType) -> Bool {
-    let parts: [SQLType] = [type] + [type].definitions.flatMap { $0.kind.parts.map { $0.type } }
-    return parts.contains { ($0.element ?? $0) == .jsonpath }
-  }
-
-  /// Whether a value is or contains a path that `hasNewerSyntax`.
-  package static func hasNewerSyntax(in value: Datum, of type: SQLType) -> Bool {
-    switch value {
-    case .bytes(let text): type == .jsonpath && (try? JSONPath(text: text))?.hasNewerSyntax == true
-    case .array(let array): array.elements.contains { hasNewerSyntax(in: $0, of: array.elementType) }
-    case .record(let record): zip(record.values, record.fields).contains { hasNewerSyntax(in: $0, of: $1.type) }
-    default: false
-    }
   }
 }
 

@@ -13,9 +13,6 @@ struct JSONPathParser {
   private var partCount = 0
   /// The digits that the exponents have expanded to.
   private var digitCount = 0
-  private var hasNewerMethod = false
-
-  var hasNewerSyntax: Bool { hasNewerMethod || scanner.hasNewerNumber }
 
   init(_ text: [UInt8]) { scanner = JSONPathScanner(text) }
 
@@ -207,7 +204,6 @@ struct JSONPathParser {
   /// Also parses the arguments.
   private mutating func method(named name: String) throws -> JSONPath.Step {
     if name == "datetime" { return .dateTime(template: try scanner.takeString()) }
-    if !["type", "size", "double", "abs", "floor", "ceiling", "keyvalue"].contains(name) { hasNewerMethod = true }
     if let method = JSONPath.Method(rawValue: name) { return .method(method) }
     if let method = JSONPath.DateTimeMethod(rawValue: name) {
       return .conversion(method, precision: method == .date || scanner.next.is(")") ? nil : try integer())

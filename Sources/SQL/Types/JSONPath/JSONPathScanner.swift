@@ -3,8 +3,6 @@ import FSEncoding
 /// Reads the tokens of a `jsonpath` on demand. Each method also takes the spaces and comments after its token.
 struct JSONPathScanner {
   private var scanner: TextScanner
-  /// Whether a number had an underscore or the prefix of a base.
-  private(set) var hasNewerNumber = false
 
   /// The conversion to base 10 takes quadratic time.
   private static var radixDigitsMax: Int { 1_024 }
@@ -78,7 +76,6 @@ struct JSONPathScanner {
     let letter = scanner.peek(1).lowercased
     guard next.is("0"), letter.is("x") || letter.is("o") || letter.is("b") else { return nil }
     scanner.offset += 2
-    hasNewerNumber = true
     let radix = letter.is("x") ? 16 : letter.is("o") ? 8 : 2
     let digits = takeDigits(radix: radix)
     guard !digits.isEmpty else { throw error(expecting: "a digit") }
@@ -94,7 +91,6 @@ struct JSONPathScanner {
     while true {
       let distance = next.is("_") && !digits.isEmpty ? 1 : 0
       guard let digit = Hex.value(scanner.peek(distance)), digit < radix else { return digits }
-      if distance > 0 { hasNewerNumber = true }
       digits.append(digit)
       scanner.offset += distance + 1
     }

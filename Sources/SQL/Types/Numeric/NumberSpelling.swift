@@ -7,7 +7,7 @@ package enum NumberSpelling {
   private static let bitsPerChunk = 60
 
   /// Whether a text that is a valid number has such a spelling.
-  package static func isNewer(_ text: some Sequence<UInt8>) -> Bool {
+  private static func isNewer(_ text: some Sequence<UInt8>) -> Bool {
     text.contains { $0.is("_") || bitsPerDigit(after: $0) != nil }
   }
 

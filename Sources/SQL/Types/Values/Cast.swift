@@ -44,8 +44,8 @@ package enum Cast {
     }
   }
 
-  /// These casts use the two's complement, with the most significant byte first. Release 1.1 lacks them.
-  package static func isBetweenBytesAndInteger(_ source: SQLType, _ target: SQLType) -> Bool {
+  /// These casts use the two's complement, with the most significant byte first.
+  private static func isBetweenBytesAndInteger(_ source: SQLType, _ target: SQLType) -> Bool {
     source == .bytea && target.isInteger || source.isInteger && target == .bytea
   }
 

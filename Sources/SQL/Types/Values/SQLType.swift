@@ -382,8 +382,6 @@ package protocol TypeContext: WorkCounter {
   /// Converts between the name and the OID of an object. The type is an alias of `oid`, such as `regclass`.
   func oid(named name: String, as type: SQLType) throws -> OID
   func name(of oid: OID, as type: SQLType) throws -> String?
-  /// Throws 55000 before cluster version 3, because release 1.1 takes an infinite interval for a finite one.
-  func requireInfiniteIntervals() throws
 }
 
 /// Called between the steps of a long computation. Throws if the statement has to stop.

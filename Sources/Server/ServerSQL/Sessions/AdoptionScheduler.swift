@@ -10,7 +10,7 @@ import Logging
 
 /// Runs `AdoptionTask` on the leader of the system shard whenever there may be new implicit tables, and logs its results.
 ///
-/// That is after an election, the finalization of cluster version 3, a restore or a promotion, and after a stored table has been created.
+/// That is after an election, a restore or a promotion, and after a stored table has been created.
 final class AdoptionScheduler {
   private let log: Logger
   /// `Catalog.nextTable` when the last run began. Nil if there has been none since the node became responsible.
@@ -29,7 +29,7 @@ final class AdoptionScheduler {
 
   /// Called once a second.
   func startIfDue(_ catalog: Catalog, isLeader: Bool, at now: Instant, in sessions: SQLSessions) {
-    guard isLeader, catalog.clusterVersion >= .third, !catalog.isFenced,
+    guard isLeader, !catalog.isFenced,
       catalog.table(named: StorageName.restoreMarker) == nil
     else {
       examined = nil

@@ -20,7 +20,7 @@ final class ReplicaRuleScheduler {
 
   /// Called once a second.
   func startIfDue(_ catalog: Catalog, isLeader: Bool, at now: Instant, in sessions: SQLSessions) {
-    guard isLeader, catalog.clusterVersion >= .third, catalog.table(named: AccessPolicy.tableName) != nil,
+    guard isLeader, catalog.table(named: AccessPolicy.tableName) != nil,
       catalog.table(named: StorageName.restoreMarker) == nil
     else {
       examined = nil

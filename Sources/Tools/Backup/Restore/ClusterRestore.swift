@@ -4,7 +4,7 @@ import FSSchema
 
 import enum FSAPI.ClientLeaseTable
 
-/// Restores stored tables under their own definitions: all of them, or before cluster version 3 one implicit table.
+/// Restores stored tables under their own definitions: all of them, or one whose restore was interrupted at cluster version 2.
 ///
 /// The access policy and the catalogs are written after all rows. Until then, the only visible tables are those in named storage
 /// without a fence, because the fences' markers are created first and dropped last.

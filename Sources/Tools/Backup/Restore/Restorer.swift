@@ -58,16 +58,12 @@ package final class Restorer {
     let earlier = try marker.load()
     let (plan, metadata) = try locate(resuming: earlier)
     try cluster.checkRestore(from: ClusterVersion(plan.clusterVersion))
-    let adopts = try cluster.supportedClusterVersion() >= .third
-    let definitions = request.object.flatMap { metadata?.definitions(for: $0.source, adopts: adopts) }
+    let definitions = request.object.flatMap { metadata?.definitions(for: $0.source) }
     let id = definitions.map { _ in UInt32.random(in: 0 ... .max) }
     var state = earlier ?? RestoreMarker.State(target: subject, timestamp: plan.timestamp, full: plan.full, id: id)
-    var outcome: Outcome
+    let outcome: Outcome
     if let definitions, let restore = objectRestore(state) {
       outcome = try run(restore, definitions, plan, from: state, isNew: earlier == nil)
-      if !adopts {
-        outcome.warnings += Self.warnings(omitting: metadata?.implicitTables ?? [], from: restore.call.source)
-      }
     } else {
       if earlier == nil {
         if try clusterRestore(plan, state).keepsCatalog() { state.keepsCatalog = true }
@@ -139,15 +135,8 @@ package final class Restorer {
       let plan = state.keepsCatalog == true ? whole.restricted { !$0.isStoredBySQL } : whole
       return try ClusterRestore(cluster, archive, plan, newName: nil)
     }
-    guard let name = destination.defaultTable else {
-      throw CommandError.usage(
-        "before cluster version 3, this table can only be in the schema public of the default database",
-        next: "Omit --into-database and --into-schema, or run `fscluster upgrade finalize`.")
-    }
-    if let error = name.tableNameError { throw CommandError.usage("invalid name for the restored table", next: error) }
-    guard !name.isReserved, !name.isStoredBySQL else {
-      throw CommandError.usage("table names that start with fs_ or sql. are reserved")
-    }
+    // Only release 1.2 at cluster version 2 has begun such a restore, and it has checked the name.
+    let name = destination.defaultTable
     return try ClusterRestore(cluster, archive, whole.restricted { $0 == source.defaultTable }, newName: name)
   }
 
@@ -178,14 +167,6 @@ package final class Restorer {
     }
     end()
     return outcome
-  }
-
-  private static func warnings(omitting implicit: [RestorePlan.Table], from source: RestoreCall.Object) -> [String] {
-    guard source.table == nil, source.overlapsDefaultSchema, !implicit.isEmpty else { return [] }
-    let tables = Pretty.count(implicit.count, "table")
-    return [
-      "before cluster version 3, this restore leaves out the \(tables) that the row API created. Restore each with --table"
-    ]
   }
 
   /// The server knows no other name for storage that is not published, but the last part of that name is the table's or the index's.

@@ -149,11 +149,12 @@ struct SQLMetadata {
     [.defaultDatabase] + self[KeyValueTable.catalogName].objects.filter { $0.kind == "database" }
   }
 
-  func isImplicit(_ object: RestoreCall.Object) -> Bool { implicitTables.contains { $0.name == object.defaultTable } }
+  private func isImplicit(_ object: RestoreCall.Object) -> Bool {
+    implicitTables.contains { $0.name == object.defaultTable }
+  }
 
-  /// Returns the rows that the server needs in order to restore an object, or nil if there is no such object. Before cluster version
-  /// 3, the server `adopts` no implicit table.
-  func definitions(for wanted: RestoreCall.Object, adopts: Bool) -> MetadataRows? {
+  /// Returns the rows that the server needs in order to restore an object, or nil if there is no such object.
+  func definitions(for wanted: RestoreCall.Object) -> MetadataRows? {
     guard let database = databases.first(where: { $0.name == Name(wanted.database) }) else { return nil }
     let catalog = self[database.catalogName]
     var selected = catalog.objects
@@ -163,7 +164,7 @@ struct SQLMetadata {
     }
     if let name = wanted.table {
       selected.removeAll { $0.kind != "table" || $0.name != Name(name) }
-      guard !selected.isEmpty || adopts && isImplicit(wanted) else { return nil }
+      guard !selected.isEmpty || isImplicit(wanted) else { return nil }
     }
     let statistics = Set(selected.map { Name($0.key.text + "/statistics") })
     var rows = catalog.rows(under: "object/", "counter/", "allocator").values.filter {
@@ -172,12 +173,9 @@ struct SQLMetadata {
     let lists = self[Self.policyName].rows(under: "acl/\(database.oid)/", "acl/default/\(database.oid)/")
     rows.merge(lists.values) { first, _ in first }
     rows[Name("database")] = self[KeyValueTable.catalogName].values[database.key]
-    // Before cluster version 3, the server may be one that rejects these rows.
-    if adopts {
-      rows[Name("properties")] = self[Self.policyName].values[Name("database/\(database.oid)")]
-      rows[Name("defaults")] = self[Self.policyName].values[Name("settings/\(database.oid)/")]
-    }
-    guard adopts, database == .defaultDatabase else { return MetadataRows(values: rows) }
+    rows[Name("properties")] = self[Self.policyName].values[Name("database/\(database.oid)")]
+    rows[Name("defaults")] = self[Self.policyName].values[Name("settings/\(database.oid)/")]
+    guard database == .defaultDatabase else { return MetadataRows(values: rows) }
     rows.merge(self[Self.policyName].rows(under: Self.namedListPrefix).values) { first, _ in first }
     for table in implicitTables { rows[Name("implicit/" + table.name.text)] = Array(table.description.utf8) }
     return MetadataRows(values: rows)

@@ -16,7 +16,7 @@ import struct FSTables.VersionRange
   private typealias Machine = Harness.Machine
 
   private func makeWorld(
-    limits: NodeLimits = NodeLimits(), isFinalized: Bool = true,
+    limits: NodeLimits = NodeLimits(),
     _ configure: (inout Harness.Resources) -> Void = { _ in }
   ) throws -> Harness {
     var resources = Harness.Resources(segmentBytes: 64 << 10, logBytesMax: 2 << 20, cacheBytesMax: 0)
@@ -25,7 +25,7 @@ import struct FSTables.VersionRange
     let world = try Harness(3, limits: limits, resources: resources)
     _ = try world.elect()
     world.pass(.milliseconds(200))
-    if isFinalized { world.finalize() }
+    world.finalize()
     return world
   }
 
@@ -63,15 +63,6 @@ import struct FSTables.VersionRange
       #expect(world.machines.allSatisfy { $0.node.settings.value(of: setting) == own }, "\(setting)")
     }
     #expect(world.machines[1].node.settings.placement.deadAfter == .seconds(77))
-  }
-
-  @Test func aSettingWaitsForClusterVersionThree() throws {
-    let world = try makeWorld(isFinalized: false)
-    let command = SettingCommand(.balance, 0)
-    let other = world.machines[try follower(world)]
-    #expect(try execute(.settings(change: command), on: other, world).problem?.code == .notSupported)
-    #expect(try execute(.settingCommand(command), on: try leader(world), world).problem?.code == .notSupported)
-    #expect(try execute(.settings(change: nil), on: other, world).problem == nil)
   }
 
   @Test func aNodeThatWasAwayLearnsASettingFromASnapshot() throws {

@@ -80,11 +80,6 @@ import Testing
     #expect(voters(awaiting: [3, 4, 4, 3]) == [3, 4, 4, 3])
   }
 
-  @Test func rulesNeedClusterVersion3() throws {
-    let reply = try world.execute(.replicaRule(ReplicaRuleCommand(.database("sql.a"), count: 5)))
-    #expect(reply.problem?.code == .notSupported)
-  }
-
   @Test func theLeaderFollowsItsClientsToANodeWithoutAReplica() throws {
     harness.finalize()
     harness.pass(.seconds(3))

@@ -41,7 +41,7 @@ final class MemoryNode {
     staleCatalogFaults: StaleCatalogFaults? = nil
   ) {
     directory = TableDirectory(
-      generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? VersionRange.release.newest : .second)
+      generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .fourth : .third)
     engine = SQLEngine(
       version: "test", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
       plpgsql: PLpgSQL(), budget: StatementBudget(bytes: memoryBytes),

@@ -33,9 +33,6 @@ final class TransactionCalls {
   }
 
   func handle(_ handle: RequestHandle, _ request: PendingRequest, _ call: TransactionCall) {
-    if lane.catalog.clusterVersion < .third, let problem = versionRejection(of: call, request) {
-      return router.finish(handle, Reply(problem))
-    }
     if case .on(let id, _) = call.action, case .client = request.origin, canForward(to: id.coordinator) {
       return router.forward(handle, request, to: id.coordinator)
     }
@@ -75,17 +72,6 @@ final class TransactionCalls {
       if let end = coordinator.end(of: id) { return router.finish(handle, reply(to: step, after: end)) }
       handleWithoutCoordinator(step, id, handle, until: request.deadline)
     }
-  }
-
-  /// Rejects what a coordinator of release 1.1 could not decode. A peer has already checked its call.
-  private func versionRejection(of call: TransactionCall, _ request: PendingRequest) -> Problem? {
-    if request.operation.scope?.lease != nil { return .leasesNeedVersion3 }
-    guard case .client = request.origin else { return nil }
-    do throws(Rejection) {
-      if call.commitsAfterStatement { try lane.catalog.require(.third, for: "A commit with a call about rows") }
-      if call.statement?.isComputedWrite == true { try lane.catalog.require(.third, for: ComputedWrite.feature) }
-      return nil
-    } catch { return Problem(error, of: request.operation) }
   }
 
   /// A node that was removed from the cluster may still be running, but rejects all calls.

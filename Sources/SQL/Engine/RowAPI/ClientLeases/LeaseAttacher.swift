@@ -17,7 +17,6 @@ struct LeaseAttacher {
 
   /// Throws `lease-not-found` unless the user has this lease, and it has not ended.
   init(_ id: ClientLeaseID, _ call: RowCall) throws {
-    guard try call.node.isFinalized(at: .third) else { throw Problem.leasesNeedVersion3 }
     guard let attachments = try LeaseAttachments(of: id, call) else { throw Problem.leaseNotFound(id) }
     self.call = call
     self.attachments = attachments

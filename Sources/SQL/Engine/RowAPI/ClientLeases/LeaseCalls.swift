@@ -16,7 +16,6 @@ struct LeaseCalls {
     }
     let node = call.node
     try node.perform(.refreshDirectory)
-    guard node.directory.clusterVersion >= .third else { throw Problem.leasesNeedVersion3 }
     if node.directory.table(named: ClientLeaseTable.name) == nil {
       switch request.action {
       case .renew(let id), .describe(let id), .revoke(let id), .delete(let id): throw Problem.leaseNotFound(id)

@@ -96,8 +96,6 @@ final class TupleBuilder {
   /// The value must fit its column.
   func assign(_ value: Datum, at position: Int) throws {
     guard !value.isNull else { return columns[position].cell = .null }
-    // Documents are text only before cluster version 3.
-    if layout.documents == .text { try RowCodec.checkPaths(in: value, of: types[position]) }
     var cell: [UInt8] = []
     try RowCodec.append(value, as: types[position], documents: layout.documents, to: &cell)
     try cell.withBytes { try assign(cell: $0, at: position) }

@@ -73,7 +73,7 @@ final class LockRowsOperator: UnaryOperator {
   }
 
   private func mode(of target: Target) -> LockMode {
-    LockMode(clause: target.lock.strength, at: context.environment.clusterVersion)
+    LockMode(clause: target.lock.strength)
   }
 
   /// Locks the rows whose primary keys have changed under their new keys. See `RowRefresher.follow`.

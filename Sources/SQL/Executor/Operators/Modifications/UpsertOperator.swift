@@ -133,7 +133,7 @@ final class UpsertOperator: ModifyOperator {
     guard !existing.isEmpty else { return }
     // Never iterated.
     var removed: Set<[UInt8]> = []
-    for arePrimary in [true, false] where context.environment.clusterVersion >= .third {
+    for arePrimary in [true, false] {
       let seen = keys.filter { $0.isPrimary == arePrimary && existing[$0.key] != nil }.map { $0.key }
       for (key, latest) in zip(seen, try RemovalWaiter(storage).latestVersions(of: seen, arePrimary: arePrimary)) {
         if latest == nil { removed.insert(key) }

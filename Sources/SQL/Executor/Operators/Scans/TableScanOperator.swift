@@ -235,7 +235,7 @@ final class TableScanOperator: Operator {
       let scan = rangeScan ?? RangeScan(decoder, isReadToEnd: isReadToEnd)
       rangeScan = scan
       if let topN, let program,
-        let narrowed = try topN.rule.narrow(program, at: topN.position, query: topN.query, environment.clusterVersion)
+        let narrowed = try topN.rule.narrow(program, at: topN.position, query: topN.query)
       {
         // Unlike a number, an embedding costs more to decode than to rank, so direct reads drop rows too.
         scan.begin(&keys.ranges, program: topN.query == nil ? program : narrowed, .ifSerializable, environment)
@@ -337,7 +337,7 @@ final class TableScanOperator: Operator {
     let end = min(next + (strength != nil ? 1 : blockRows), keys.points.count)
     state = end < keys.points.count ? .points(next: end) : .finished
     if let strength {
-      let mode = locksForClause ? LockMode(clause: strength, at: environment.clusterVersion) : LockMode(strength)
+      let mode = locksForClause ? LockMode(clause: strength) : LockMode(strength)
       return try lockRow(keys.points[next], mode, environment)
     }
     guard end > next + 1 else {
