@@ -80,7 +80,7 @@ package struct SimulationOptions: Sendable {
   package var transactions: Bool?
   /// Whether tables are colocated. If nil, they are in a third of the seeds.
   package var colocation: Bool?
-  /// Whether SQL's tables are in several colocation groups. If nil, they are in a third of the seeds that start at cluster version 3 or later.
+  /// Whether SQL's tables are in several colocation groups. If nil, they are in a third of the seeds.
   package var groups: Bool?
   /// Whether a client follows a change feed. If nil, one does in a third of the seeds.
   package var changes: Bool?

@@ -28,7 +28,7 @@ struct Traits {
   var hasMinimalLoadThresholds = false
   /// Whether all tables start in a shared shard. With placement, they are detached from it during the run.
   var colocates: Bool
-  /// Whether SQL's tables are in several colocation groups (`TableGroups`). The cluster then starts at version 3 or later.
+  /// Whether SQL's tables are in several colocation groups (`TableGroups`).
   var groupsTables = false
   /// Whether nodes have datacenter and zone labels and leader preferences.
   var hasLabels: Bool
@@ -100,12 +100,10 @@ struct Traits {
   var idempotencyTime = Nanoseconds.seconds(3600)
   /// Whether one machine's memory corrupts received data.
   var hasBadMemory = false
-  /// From this time on, a node that opens a link learns that the cluster is at `finalizedVersion`. Until then it is at version 2.
-  var finalizedAt = Instant.zero
   /// When the cluster is finalized at this release's newest version.
   var upgradedAt = Instant.zero
 
-  /// Returns the cluster version at a time from `finalizedAt` on.
+  /// Returns the cluster version that a node learns when it opens a link.
   func finalizedVersion(at now: Instant) -> ClusterVersion {
     now >= upgradedAt ? VersionRange.release.newest : VersionRange.release.oldest
   }
@@ -152,8 +150,6 @@ struct Traits {
     if hasPlacement, seed % 23 % 2 == 0 { (readsHistory, historyRetention) = (false, .zero) }
     if hasTransactions || options.sql, historyRetention == .zero { historyRetention = .seconds(1) }
     if hasPlacement, seed % 29 < 8 { keys = 150 }
-    if !options.standby, seed % 83 % 8 == 5 { finalizedAt = .never }
-    if !options.standby, [3, 6].contains(seed % 83 % 8) { finalizedAt = .zero + .seconds(5) }
     if !options.standby, seed % 83 % 8 == 1 { upgradedAt = .never }
     if !options.standby, [2, 6].contains(seed % 83 % 8) { upgradedAt = .zero + .seconds(8) }
     // The standby is compared with the primary's past.
@@ -166,8 +162,7 @@ struct Traits {
     if options.sql, options.scenario == nil { focus = options.focus ?? SQLFocus(seed: seed) }
     if focus != .mixed { concentrate(options) }
     if options.sql, options.scenario == nil {
-      groupsTables = options.groups ?? (seed % 113 % 3 == 1 && finalizedAt == .zero)
-      if groupsTables { finalizedAt = .zero }
+      groupsTables = options.groups ?? (seed % 113 % 3 == 1)
     }
     // A short timeout causes elections, which the other runs must not have, or which they measure.
     if focus != .planned, !options.killsLeaders, !options.standby, options.scenario == nil {

@@ -82,7 +82,6 @@ extension Traits {
     appliesSlowly = false
     isBusy = false
     resizesCaches = false
-    finalizedAt = .zero
     upgradedAt = .zero
   }
 }

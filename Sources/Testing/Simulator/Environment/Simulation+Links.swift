@@ -61,7 +61,7 @@ extension Simulation {
   private func linkChanged(_ machine: Machine, to: Int, isOpen: Bool) {
     guard machine.node?.isOpen == true, !isOpen || machines[to].isUp, machine.linksUp[to] != isOpen else { return }
     machine.linksUp[to] = isOpen
-    if isOpen, now >= traits.finalizedAt { stepNode(machine, .clusterVersionHeard(traits.finalizedVersion(at: now))) }
+    if isOpen { stepNode(machine, .clusterVersionHeard(traits.finalizedVersion(at: now))) }
     stepNode(machine, isOpen ? .linkOpened(machines[to].id) : .linkClosed(machines[to].id))
   }
 

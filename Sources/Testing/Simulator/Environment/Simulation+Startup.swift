@@ -77,7 +77,7 @@ extension Simulation {
       Machine.pagesName,
       formatLane(identity: identity, initialVoters: isInitialVoter ? cluster.initialVoters : .unknown))
     machine.disk.install(Simulation.bootsName, Boots(directory: identity.directory).encoded())
-    machine.disk.install(Machine.peersName, PeerMemory.initialFile(at: .second))
+    machine.disk.install(Machine.peersName, PeerMemory.initialFile(at: .third))
     machine.hasDamagedDisk = false
   }
 
@@ -162,7 +162,6 @@ extension Simulation {
     var settings = NodeSettings(
       clusterName: "simulated", clusterID: clusterID, node: machine.id,
       addresses: hosts.map { (node: $0.id, address: "\($0.id)") }, version: "0", limits: limits, seed: random.next())
-    // Some seeds stay at cluster version 2 for as long as its code exists.
     settings.supportedVersions = .readable
     return settings
   }

@@ -16,7 +16,7 @@ final class ConversionLog {
 }
 
 /// Copies tables from typed to key-value storage while the row API and SQL insert rows, and while their shards are split.
-/// Adding a column does that: by a conversion at cluster version 2, and by a rewrite at version 3.
+/// Adding a column does that, by a rewrite.
 ///
 /// In the end each table has every acknowledged row, no row that failed for certain, and only one of its two forms.
 final class ConversionWorkload {

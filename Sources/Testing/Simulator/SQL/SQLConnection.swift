@@ -67,7 +67,6 @@ final class SQLConnection {
   var isUsable: Bool { !isLost && !isTerminated }
 
   /// The version that the session's latest request has seen.
-  var clusterVersion: ClusterVersion { directory.clusterVersion }
 
   /// Interrupts the session, as a server does when its client disconnects.
   func terminate() { if !exchange(&isTerminated, with: true) { wake() } }

@@ -122,10 +122,6 @@ extension Traits {
     compactsOften = false
     checkpointLogBytes = 192 << 10
     hasLeases = true
-    if focus == .fences || focus == .reclaims, finalizedAt == .never { finalizedAt = .zero }
-    if focus.usesCachedTable || focus == .expiry || focus == .handles { finalizedAt = .zero }
-    // Row locks change their modes with the cluster version, so some runs are finalized while locks are held.
-    if finalizedAt != .zero, finalizedAt != .never { finalizedAt = .zero + Nanoseconds(duration.rawValue / 2) }
     // A pause of a node may hit any of its lanes.
     lanes = options.lanes ?? min(lanes, focus == .pauses ? 1 : 2)
     changesCores = false
@@ -133,7 +129,6 @@ extension Traits {
       hasPlacement = options.placement ?? true
     }
     if focus == .neighbours {
-      finalizedAt = .zero
       hasPlacement = options.placement ?? true
     }
     if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }
@@ -149,7 +144,6 @@ extension Traits {
     }
     if focus == .clientLeases {
       duration = Nanoseconds(options.duration.rawValue / 2)
-      finalizedAt = .zero
       hasPlacement = options.placement ?? true
       // Without its read lease, a leader confirms each renewal with a quorum.
       hasLeases = options.seed % 4 != 3

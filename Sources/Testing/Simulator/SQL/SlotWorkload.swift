@@ -2,7 +2,7 @@ import FSPrimitives
 import FSSQLTypes
 
 /// Changes `parts`, which have a unique code, while two consumers read them through replication slots on any node. Each transaction
-/// also inserts its number into `receipts`, and from cluster version 3 on some pass rows through `outbox`. `SlotChecker` has the rules.
+/// also inserts its number into `receipts`, and some pass rows through `outbox`. `SlotChecker` has the rules.
 final class SlotWorkload {
   private final class Consumer {
     let slot: String
@@ -68,7 +68,7 @@ final class SlotWorkload {
   // MARK: - Writers
 
   private func write(_ connection: SQLConnection) throws(SQLError) {
-    let usesOutbox = connection.clusterVersion >= .third && below(2) == 0
+    let usesOutbox = below(2) == 0
     let number = checker.beginWrite(usesOutbox: usesOutbox)
     let id = below(Self.partCount)
     let pair = "id in (\(id), \(id ^ 1))"

@@ -25,20 +25,15 @@ final class TenantWorkload {
     self.log = log
   }
 
-  /// May be repeated. Before cluster version 3, the partitions stay in the database's group.
+  /// May be repeated.
   func createSchema(_ connection: SQLConnection) throws(SQLError) {
-    do { try connection.query(Self.schema(hasGroups: true)) } catch {
-      guard error.state == .objectNotInPrerequisiteState else { throw error }
-      try connection.query(Self.schema(hasGroups: false))
-    }
+    try connection.query(Self.schema)
   }
 
-  private static func schema(hasGroups: Bool) -> String {
+  private static var schema: String {
     func partitions(of table: String) -> String {
       (0..<2).map { (tenant: Int) -> String in
-        let options = hasGroups ? "with (colocation = 'tenant\(tenant)')" : ""
-        return
-          "create table if not exists \(table)_\(tenant) partition of \(table) for values in (\(tenant)) \(options)"
+        "create table if not exists \(table)_\(tenant) partition of \(table) for values in (\(tenant)) with (colocation = 'tenant\(tenant)')"
       }.joined(separator: "; ")
     }
     return """

@@ -80,12 +80,12 @@ extension Scenario {
     },
     Scenario(
       8, "one-link-cut", shows: [.payloadRelayed], outageMax: failover,
-      traits: { ($0.cutsSingleLinks, $0.finalizedAt) = (true, .zero) }
+      traits: { $0.cutsSingleLinks = true }
     ) {
       $0.every(7, .partition(.leader, .oneLink, .seconds(5)), .partition(.follower, .oneLink, .seconds(5)))
     },
     Scenario(
-      8, "lease-holder-cut-off", shows: [.leasedRead], traits: { ($0.hasLeases, $0.finalizedAt) = (true, .zero) }
+      8, "lease-holder-cut-off", shows: [.leasedRead], traits: { $0.hasLeases = true }
     ) {
       $0.every(2, .cutOffLeaseHolder)
     },
@@ -100,7 +100,7 @@ extension Scenario {
     // A transaction's read can overtake the oracle's reply to the shard's leader, and parts of a commit can arrive late.
     Scenario(
       25, "late-timestamps", shows: [.parallelCommit], seeds: 3,
-      traits: { ($0.hasTransactions, $0.finalizedAt, $0.historyRetention) = (true, .zero, .seconds(10)) }
+      traits: { ($0.hasTransactions, $0.historyRetention) = (true, .seconds(10)) }
     ) {
       $0.every(3, .lossy(.seconds(2)))
       $0.every(9, .transfer(to: 0), .transfer(to: 1), .transfer(to: 2))

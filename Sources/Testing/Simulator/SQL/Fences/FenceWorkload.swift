@@ -98,8 +98,6 @@ final class FenceWorkload {
       .isEmpty
     if isNew { try create(table, connection) }
     table.isCreated = true
-    // An earlier version would convert the table.
-    guard connection.clusterVersion >= .third else { return connection.sleep(.milliseconds(300)) }
     let rules: [FenceRule] = [.rename, .policy, .index, .check(firstWrite: 0), .trigger]
     if !isNew { try connection.query(rules.map { $0.removal(from: table) }.joined(separator: "; ")) }
     table.isPlain = true
