@@ -123,7 +123,7 @@ package struct CatalogSnapshot {
     return TableDescriptor(implicit: storage, context)
   }
 
-  /// `oid` is at least `firstImplicitOID`. The table may have been adopted or hidden.
+  /// `oid` is at least `firstImplicitOID`. The table may have been registered or hidden.
   package func directoryEntry(withPart oid: OID) -> Table? {
     directory?.table(TableID((oid - TableDescriptor.firstImplicitOID) / 3))
   }

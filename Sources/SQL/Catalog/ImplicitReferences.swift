@@ -7,7 +7,7 @@ import FSTables
 // stored may thus belong to another table by now. Neither the name nor the columns of an implicit table can change, so those
 // identify it instead. The name is in the text of the query.
 //
-// Adoption replaces these OIDs in all objects that it can see. Any others, such as temporary views, find the adopted table by the name
+// Registration replaces these OIDs in all objects that it can see. Any others, such as temporary views, find the registered table by the name
 // of its storage.
 
 extension ViewDescriptor {
@@ -95,7 +95,7 @@ extension CatalogSnapshot {
 }
 
 extension SubscribedTable {
-  /// Returns the table, also if it was implicit and has been adopted since.
+  /// Returns the table, also if it was implicit and has been registered since.
   package func table(in catalog: CatalogSnapshot) -> TableDescriptor? {
     guard oid >= TableDescriptor.firstImplicitOID else { return catalog.table(oid) }
     guard let storage = catalog.directoryEntry(withPart: oid), !StorageName.isStored(storage.name) else { return nil }
@@ -104,12 +104,12 @@ extension SubscribedTable {
 
   /// Returns whether this record was made for `local` while that was implicit. `source` is the table's OID at the source. It decides
   /// if it was recorded, because it is also valid after a rewrite, a restore or a promotion.
-  package func predatesAdoption(of local: TableDescriptor, publishedAs source: OID?, in catalog: CatalogSnapshot)
+  package func predatesRegistration(of local: TableDescriptor, publishedAs source: OID?, in catalog: CatalogSnapshot)
     -> Bool
   {
     let firstImplicit: OID = TableDescriptor.firstImplicitOID
     guard oid >= firstImplicit, !local.isImplicit else { return false }
-    // If the source is FileStore, it may have adopted its table too.
+    // If the source is FileStore, it may have registered its table too.
     guard let sourceOID, sourceOID < firstImplicit || (source ?? 0) >= firstImplicit else {
       return table(in: catalog)?.oid == local.oid
     }

@@ -68,9 +68,9 @@ package struct Definitions: DefinitionCommands {
     _ = try SchemaEditor(session, hasShortSteps: true).claim(name)
   }
 
-  package func adopt(created storage: Table, isRepeated: Bool, _ session: SessionState) throws {
-    let adopter = TableAdopter(SchemaEditor(session, hasShortSteps: true))
-    try isRepeated ? adopter.resumeCreation(of: storage) : adopter.adopt(created: storage)
+  package func register(created storage: Table, isRepeated: Bool, _ session: SessionState) throws {
+    let registrar = TableRegistrar(SchemaEditor(session, hasShortSteps: true))
+    try isRepeated ? registrar.resumeCreation(of: storage) : registrar.register(created: storage)
   }
 }
 

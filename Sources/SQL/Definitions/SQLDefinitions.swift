@@ -20,7 +20,7 @@
 // - Partitions/: attaches and detaches partitions, and keeps the tables of a partition tree alike.
 // - Inheritance/: INHERITS and [NO] INHERIT, and the changes that reach the inheritors of a table.
 // - Access/: roles and privileges.
-// - TypedStorage/: adopts implicit tables, and drops or replaces named storage.
+// - TypedStorage/: registers implicit tables, and drops or replaces named storage.
 // - Publications/: publications and their members.
 // - AddOns/: extensions, and the configurations and dictionaries of text search.
 // - Extensions/: the scripts and the members of extensions that are not built in.

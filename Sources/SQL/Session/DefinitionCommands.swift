@@ -29,13 +29,13 @@ package protocol DefinitionCommands: Sendable {
 
   /// Runs one of several statements of a call, and makes its changes visible to the next one.
   func runAndRefresh(_ definition: Syntax.Definition, _ session: SessionState) throws
-  /// Locks a table as ALTER TABLE does, which adopts or converts an implicit table. Returns its current descriptor.
+  /// Locks a table as ALTER TABLE does, which registers an implicit table. Returns its current descriptor.
   func lockForAltering(_ table: TableDescriptor, _ session: SessionState) throws -> TableDescriptor
   /// Locks the name of a new relation. Throws 42P07 if it is taken.
   func claim(_ name: Syntax.Name, _ session: SessionState) throws
   /// Writes the descriptor of new typed storage, just before the commit. With `isRepeated`, the transaction that has claimed the name and
   /// recorded the owner has failed.
-  func adopt(created storage: Table, isRepeated: Bool, _ session: SessionState) throws
+  func register(created storage: Table, isRepeated: Bool, _ session: SessionState) throws
 }
 
 extension Syntax.Definition {

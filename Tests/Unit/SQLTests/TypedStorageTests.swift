@@ -7,7 +7,7 @@ import Testing
 
 @testable import TestSQL
 
-/// Adoption and schema changes of table `n`, which has typed storage. Tests/api covers the row API and concurrent clients.
+/// Registration and schema changes of table `n`, which has typed storage. Tests/api covers the row API and concurrent clients.
 @Suite struct TypedStorageTests {
   private let node = MemoryNode()
   /// The keys have bytes that an index entry has to escape.
@@ -34,9 +34,9 @@ import Testing
       "select relname from pg_class where relkind = 'r' and oid >= \(TableDescriptor.firstImplicitOID) order by 1")
   }
 
-  @discardableResult private func adoptAll() -> AdoptionTask.Report {
+  @discardableResult private func registerAll() -> RegistrationTask.Report {
     let host = MemoryHost(node)
-    return withExtendedLifetime(host) { AdoptionTask(engine: node.engine, host: host).run() }
+    return withExtendedLifetime(host) { RegistrationTask(engine: node.engine, host: host).run() }
   }
 
   /// Runs a change and then some statements, both here and on an equal table in the key-value format.
@@ -100,7 +100,7 @@ import Testing
   }
 
   @Test func anIndexHasTheValuesAsTheyAreStored() {
-    adoptAll()
+    registerAll()
     node.run("create unique index on n ((d::text)); create index on n (v) include (d)")
     node.run("insert into n (k, v, d) values (-1, -1, 1.50)")
     #expect(node.run(["set enable_seqscan = off", "select d from n where v = -1"]).last == ["1.5"])
@@ -108,14 +108,14 @@ import Testing
     #expect(node.run("delete from n where k = -1; insert into n (k, v, d) values (-2, 0, 1.50)").last == "INSERT 0 1")
   }
 
-  @Test func adoptionRedirectsAllDependents() {
+  @Test func registrationRedirectsAllDependents() {
     node.run(
       """
       create view grouped as select k, v from n group by k; create materialized view counted as select count(*) from n;
       create function total() returns numeric return (select sum(v) from n); analyze n;
       create table other (o regclass default 'n'::regclass)
       """)
-    #expect(implicitTables == ["n"] && adoptAll().adopted == 1 && implicitTables.isEmpty)
+    #expect(implicitTables == ["n"] && registerAll().registered == 1 && implicitTables.isEmpty)
     #expect(node.run("select reltuples from pg_class where relname = 'n'") == ["300"])
     node.run(
       "alter table n rename to m; alter table m add u int; delete from m where k > 2; refresh materialized view counted"
@@ -135,7 +135,7 @@ import Testing
         description.id = ids[table.name].flatMap(\.self) ?? table.id
         return Table(description)
       })
-    #expect(adoptAll().adopted == 2)
+    #expect(registerAll().registered == 2)
     node.run("drop table n cascade")
     #expect(node.run(["table of_n", "select count(*) from of_m"]) == [["ERROR 42P01"], ["300"]])
   }
@@ -143,13 +143,13 @@ import Testing
   @Test func aPrimaryKeyGetsAFreeName() throws {
     let long = String(repeating: "a", count: 62)
     for name in ["n_pkey", long + "1", long + "2"] { try create(name) }
-    #expect(adoptAll().adopted == 4)
+    #expect(registerAll().registered == 4)
     #expect(node.run("select count(distinct relname) from pg_class where relnamespace = 2200") == ["8"])
   }
 
-  @Test func theOwnerAndThePrivilegesSurviveAdoptionAndARewrite() {
+  @Test func theOwnerAndThePrivilegesSurviveRegistrationAndARewrite() {
     node.run("create role keeper; create role reader; alter table n owner to keeper; grant select (k) on n to reader")
-    adoptAll()
+    registerAll()
     let check = """
       select oid, relowner::regrole::text, has_column_privilege('reader', oid, 'k', 'select'),
         has_table_privilege('reader', oid, 'select') from pg_class where relname = 'm'
@@ -160,15 +160,15 @@ import Testing
     #expect(before.first?.hasSuffix("|keeper|t|f") == true && node.run(check) == before && !hasTypedStorage)
   }
 
-  @Test func nothingIsAdoptedDuringARestore() throws {
+  @Test func nothingIsRegisteredDuringARestore() throws {
     try create(StorageName.restoreMarker)
-    #expect(adoptAll().adopted == 0 && node.run("comment on table n is 'c'") == ["ERROR 55000"])
+    #expect(registerAll().registered == 0 && node.run("comment on table n is 'c'") == ["ERROR 55000"])
     node.run("drop table \(StorageName.restoreMarker)")
-    #expect(adoptAll().adopted == 1)
+    #expect(registerAll().registered == 1)
   }
 
   @Test func aTableWhoseStorageIsGoneCanBeDropped() {
-    adoptAll()
+    registerAll()
     node.setTables(node.directory.tables.filter { $0.name != "n" })
     #expect(node.run(["table n", "drop table n", "table n"]) == [["ERROR XX001"], ["DROP TABLE"], ["ERROR 42P01"]])
   }

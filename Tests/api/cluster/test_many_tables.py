@@ -56,7 +56,7 @@ class ManyTables(TransactionCase):
         self.assertEqual((listed.count("sql.many."), listed.count("native.8999")), (1, 1))
         self.assertEqual(len(self.database.shards("sql.many.99")), 1)
 
-        # The storage scope has created the tables without descriptors, so they are adopted in the background.
+        # The storage scope has created the tables without descriptors, so they are registered in the background.
         with postgres.connect(self.cluster, 1) as session:
             implicit = "select count(*) from pg_class where oid >= x'70000000'::integer"
-            self.cluster.wait(lambda: session.execute(implicit).fetchone() == (0,), "all tables are adopted", 600, pause=5)
+            self.cluster.wait(lambda: session.execute(implicit).fetchone() == (0,), "all tables are registered", 600, pause=5)

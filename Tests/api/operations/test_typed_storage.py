@@ -94,7 +94,7 @@ class RestoredObjects(RestoreCase):
             session.execute(f"drop schema {schema} cascade")
 
     @marks.full
-    def test_a_table_that_is_being_filled_is_not_adopted_and_can_be_abandoned(self):
+    def test_a_table_that_is_being_filled_is_not_registered_and_can_be_abandoned(self):
         self.create()
         session = self.connect()
         manifest = json.loads(subprocess.check_output(["zstd", "-d"], input=self.files("*.manifest")[0].read_bytes()[10:-4]))
@@ -166,7 +166,7 @@ class OnStandby(test_standby.Case):
 
 @marks.full
 @unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "FS_PREVIOUS_RELEASE is not set")
-class AdoptionFromPreviousRelease(test_upgrade.Case):
+class RegistrationFromPreviousRelease(test_upgrade.Case):
     # A standby and a restore create the tables in another order, and so give them other ids.
     TABLES = {"plain": {"cuts": CUTS}, "hashed": {"partition": "hash"}, "converted": {}, "colocated": {"colocation": "g"}}
 
@@ -183,7 +183,7 @@ class AdoptionFromPreviousRelease(test_upgrade.Case):
                 for name in self.TABLES}
 
     def check(self, site, database="filestore"):
-        site.cluster.wait(lambda: not self.implicit(site), "all tables are adopted", 120)
+        site.cluster.wait(lambda: not self.implicit(site), "all tables are registered", 120)
         clerk = as_clerk(site.client).using({"fs-database": database})
         with postgres.connect(site.cluster, 2, dbname=database) as session:
             for name in self.TABLES:
@@ -192,7 +192,7 @@ class AdoptionFromPreviousRelease(test_upgrade.Case):
                 self.assertEqual(session.execute(f"select padding from of_{name} where k = {A}").fetchall(), [(name,)])
                 self.assertRaisesRegex(errors.DependentObjectsStillExist, f"view of_{name} ", session.execute, f"drop table {name}")
 
-    def test_tables_are_adopted_in_place_and_views_follow_them(self):
+    def test_tables_are_registered_in_place_and_views_follow_them(self):
         east, west = self.site_at_version_2(), self.site_at_version_2()
         with self.previous_release():
             self.execute(east, 1, "create role clerk login")
@@ -207,14 +207,14 @@ class AdoptionFromPreviousRelease(test_upgrade.Case):
         before = self.identities(east)
         self.assertEqual(self.implicit(east), {"plain", "hashed", "colocated"})
 
-        # The standby keeps the old definitions. It is promoted under this release, and adopts the tables by itself.
+        # The standby keeps the old definitions. It is promoted under this release, and registers the tables by itself.
         self.finalize_under_previous_release(west)
         self.command(west, "dc", "pause")
         self.finalize_under_previous_release(east)
         for site in (west, east):
             self.restart(site, test_upgrade.OLD)
         self.check(east)
-        self.execute(east, 3, "create index on plain (v); comment on table hashed is 'adopted'")
+        self.execute(east, 3, "create index on plain (v); comment on table hashed is 'registered'")
         self.assertEqual(self.identities(east), before)
         east.cluster.kill_all()
         self.command(west, "dc", "promote", "--yes")

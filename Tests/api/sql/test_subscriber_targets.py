@@ -1,4 +1,4 @@
-"""Subscriptions into tables whose rows expire, whose changes are decoded in turn, or that are adopted."""
+"""Subscriptions into tables whose rows expire, whose changes are decoded in turn, or that are registered."""
 
 import re
 
@@ -47,12 +47,12 @@ class Targets(test_subscriber.Case):
 
 
 @marks.full
-class AdoptedTargets(test_subscriber.Case):
+class RegisteredTargets(test_subscriber.Case):
     DEFINITION = {"columns": [{"name": "k", "type": "int64"}, {"name": "v", "type": "text"}], "primary_key": ["k"]}
 
     def create_implicit(self, cluster, *names):
         """Creates tables as at cluster version 2, and returns a connection to their database."""
-        # While this table exists, only a statement adopts the others. An earlier test may have created it.
+        # While this table exists, only a statement registers the others. An earlier test may have created it.
         cluster.call("POST", "/v1/restore/tables", {"name": "restore_incomplete_test", **self.DEFINITION})
         for name in names:
             self.assertLess(cluster.call("POST", "/v1/restore/tables", {"name": name, **self.DEFINITION}).status, 300)
@@ -72,7 +72,7 @@ class AdoptedTargets(test_subscriber.Case):
         self.alter("refresh publication")
         self.assert_equal("c", "d")
 
-    def test_a_refresh_keeps_a_table_that_both_sides_have_adopted(self):
+    def test_a_refresh_keeps_a_table_that_both_sides_have_registered(self):
         publisher = test_subscriber.start_cluster(self.addCleanup)
         self.source, self.target = (self.create_implicit(cluster, "e") for cluster in (publisher, self.cluster))
         self.connection_string = f"host={publisher.host} port={publisher.ports[0]} dbname=filestore user=admin password={publisher.token}"
@@ -80,8 +80,8 @@ class AdoptedTargets(test_subscriber.Case):
         self.target.execute(self.creation("copy_data = false", "sslmode=require"))
         self.source.execute("insert into e values (1, 'implicit')")
         self.wait(lambda: len(self.rows("table e")) == 1)
-        self.both("comment on table e is 'adopted'")
-        self.source.execute("insert into e values (2, 'adopted')")
+        self.both("comment on table e is 'registered'")
+        self.source.execute("insert into e values (2, 'registered')")
         self.wait(lambda: self.status()["error"])
         self.assertIn("replaced at the source", self.status()["error"])
         self.alter("refresh publication", "enable")
@@ -94,7 +94,7 @@ class AdoptedTargets(test_subscriber.Case):
             self.source.execute(f"create table {table} (k bigint primary key, v text); insert into {table} values (1, 'copied')")
         self.subscribe()
         for table in "ab":
-            self.target.execute(f"comment on table {table} is 'adopted'")
+            self.target.execute(f"comment on table {table} is 'registered'")
         self.assertEqual((self.rows(implicit), self.status()["tables"]), ([], 2))
         # The worker finds the record of the first table, and the refresh that of the second.
         self.source.execute("insert into a values (2, 'streamed')")

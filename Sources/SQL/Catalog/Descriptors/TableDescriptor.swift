@@ -218,7 +218,7 @@ package struct TableDescriptor: Codable, Sendable {
   package var hasOwnSharding: Bool { fields.value.sharding.isSet }
   /// Whether rows are ordered only within each value of the first key column.
   package var isHashed: Bool { fields.value.sharding?.isHashed ?? typedStorage?.description.isHashed ?? false }
-  /// Whether the descriptor was derived from typed storage that has not been adopted yet, and so has no entry in the catalog.
+  /// Whether the descriptor was derived from typed storage that has not been registered yet, and so has no entry in the catalog.
   package var isImplicit: Bool { oid >= Self.firstImplicitOID }
 
   package init(

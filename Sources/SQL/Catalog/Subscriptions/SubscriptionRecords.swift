@@ -90,7 +90,7 @@ package struct SubscribedTable: Codable, Sendable {
     }
   }
 
-  /// That of an implicit table is outdated after the adoption, until a worker or a refresh replaces it (`predatesAdoption`).
+  /// That of an implicit table is outdated after the registration, until a worker or a refresh replaces it (`predatesRegistration`).
   package var oid: OID
   /// The first copy contains the transactions that commit below this LSN. Nil until it is done, and 0 if none was wanted.
   package var copiedAt: UInt64?

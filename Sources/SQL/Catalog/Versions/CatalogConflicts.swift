@@ -34,11 +34,11 @@ package struct CatalogConflicts {
       }
       if own.index[oid]?.schema == nil, let schema = latest.schema(oid) { try checkIsEmpty(schema) }
     }
-    // An implicit table has no descriptor. Adopting, dropping or converting it deletes only its statistics.
+    // An implicit table has no descriptor. Registering or dropping it deletes only its statistics.
     for case .statistics(let oid) in keys
     where oid >= TableDescriptor.firstImplicitOID && own.statistics(of: oid) == nil {
       changed += oid..<oid + 3
-      try checkIsNotAdopted(oid)
+      try checkIsNotRegistered(oid)
     }
     try checkDependents(of: changed)
   }
@@ -57,7 +57,7 @@ package struct CatalogConflicts {
     }
   }
 
-  private func checkIsNotAdopted(_ oid: OID) throws {
+  private func checkIsNotRegistered(_ oid: OID) throws {
     guard let name = latest.directoryEntry(withPart: oid)?.name, latest.stored.table(storedIn: name) != nil else {
       return
     }

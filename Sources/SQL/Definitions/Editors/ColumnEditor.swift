@@ -49,7 +49,7 @@ struct ColumnEditor {
 
   func descriptor(named name: String, _ syntax: Syntax.TypeName, id: UInt16) throws -> ColumnDescriptor {
     let (named, modifier) = try Binder(editor.statement, names: editor.names).resolve(syntax)
-    let type = try TableAdopter(editor).adopting(named)
+    let type = try TableRegistrar(editor).registering(named)
     return ColumnDescriptor(
       id: id, name: name, type: type, modifier: modifier, collation: try collation(syntax.collation, for: type))
   }

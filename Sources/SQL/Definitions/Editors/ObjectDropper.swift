@@ -82,9 +82,9 @@ struct ObjectDropper {
     while position < oids.count {
       let oid = oids[position]
       try editor.lock([.object(oid)])
-      if let adopted = adoptedTable(replacing: oid) {
-        oids[position] = adopted
-        dropped.insert(adopted)
+      if let registered = registeredTable(replacing: oid) {
+        oids[position] = registered
+        dropped.insert(registered)
         continue
       }
       oids += catalog.sequences(ownedBy: oid).map(\.oid).filter { dropped.insert($0).inserted }
@@ -170,8 +170,8 @@ struct ObjectDropper {
     }
   }
 
-  /// Returns the new OID of an implicit table that was adopted while the drop waited for its lock.
-  private func adoptedTable(replacing oid: OID) -> OID? {
+  /// Returns the new OID of an implicit table that was registered while the drop waited for its lock.
+  private func registeredTable(replacing oid: OID) -> OID? {
     guard oid >= TableDescriptor.firstImplicitOID, let storage = catalog.directoryEntry(withPart: oid) else {
       return nil
     }

@@ -193,7 +193,7 @@ struct SchemaEditor {
     return names.catalog.directoryEntry(withPart: oid).map { .name(schema: .publicSchema, $0.name) }
   }
 
-  /// Returns the error for a feature that needs the descriptor of an implicit table, which cannot be adopted now.
+  /// Returns the error for a feature that needs the descriptor of an implicit table, which cannot be registered now.
   func lacksDescriptor(for feature: String) -> SQLError {
     SQLError(
       .objectNotInPrerequisiteState, "\(feature) is not possible before the table is in the catalog",
@@ -248,7 +248,7 @@ struct SchemaEditor {
 
   /// Locks the relation that a name refers to, or for an index its table. Returns nil if there is none.
   ///
-  /// An implicit table is adopted first if that is possible, unless it is to be dropped.
+  /// An implicit table is registered first if that is possible, unless it is to be dropped.
   func lockRelation(_ name: Syntax.Name, for right: Right = .ownership) throws -> Relation? {
     var locked: OID?
     while let relation = try names.find(name) {
@@ -259,7 +259,7 @@ struct SchemaEditor {
       try require(right, to: relation)
       guard oid != locked else { return relation }
       let isDropped = if case .drop = right { true } else { false }
-      if !isDropped, try TableAdopter(self).adoptTables(among: [oid]) { continue }
+      if !isDropped, try TableRegistrar(self).registerTables(among: [oid]) { continue }
       try lock([.object(oid)], SessionLock(schemaLock.mode))
       locked = oid
     }
@@ -358,7 +358,7 @@ struct SchemaEditor {
     transaction.changes.expiry.noteOwner(of: entry, in: transaction.stored)
     switch entry {
     case .table(let table):
-      precondition(!table.isImplicit && table.fitsStorage, "a table is adopted or rewritten before it is saved")
+      precondition(!table.isImplicit && table.fitsStorage, "a table is registered or rewritten before it is saved")
       try TypeUsers(of: table.oid, self).save(entry, columns: table.columns)
       try DefinitionWriter(transaction).noteWrite(of: table)
     case .view(let view): try TypeUsers(of: view.oid, self).save(entry, columns: view.columns)

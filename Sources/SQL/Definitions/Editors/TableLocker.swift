@@ -60,7 +60,7 @@ struct TableLocker {
       guard !relations.isEmpty else { return }
     }
     try editor.transaction.checkWritable("LOCK TABLE")
-    if try TableAdopter(editor).adoptTables(among: relations.map(\.identity.oid), waits: waits) {
+    if try TableRegistrar(editor).registerTables(among: relations.map(\.identity.oid), waits: waits) {
       return try lock(names, waits: waits)
     }
     for case .table(let table) in relations where table.isImplicit {

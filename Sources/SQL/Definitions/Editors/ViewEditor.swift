@@ -56,7 +56,7 @@ struct ViewEditor {
   /// Returns the view after its query has been bound again, now that nothing that it uses can change.
   func lockDependencies(of draft: ViewDescriptor, columns: [String]) throws -> ViewDescriptor {
     let dependencies = draft.references.map(\.oid)
-    if try TableAdopter(editor).adoptTables(among: dependencies) {
+    if try TableRegistrar(editor).registerTables(among: dependencies) {
       return try lockDependencies(of: define(columns: columns, text: draft.text), columns: columns)
     }
     try editor.depend(on: dependencies.filter { $0 >= 16_384 })

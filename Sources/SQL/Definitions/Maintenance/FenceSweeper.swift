@@ -66,7 +66,7 @@ final class FenceSweeper {
   }
 
   /// Returns the level that the descriptor requires, and a timestamp from before it was locked. Returns nil if the storage has no
-  /// descriptor yet, because the transaction that adopts it may have raised the fence. Throws 55P03.
+  /// descriptor yet, because the transaction that registers it may have raised the fence. Throws 55P03.
   private func requirement(of storage: String) throws -> (level: FenceLevel, since: Timestamp)? {
     try editor.session.inOwnTransaction(on: .standard) {
       guard case .snapshot(let since) = try editor.transaction.storage.execute([.takeSnapshot])[0],

@@ -290,7 +290,7 @@ struct PublicationEditor {
     return found.filter { seen.insert($0.oid).inserted }
   }
 
-  /// Requires ownership, and adopts or converts an implicit table.
+  /// Requires ownership, and registers an implicit table.
   private func lockTable(_ name: Syntax.Name) throws -> TableDescriptor {
     if case .table = try editor.names.relation(name), case .table(let table)? = try tables.lockRelation(name),
       table.isPublishable

@@ -52,7 +52,7 @@ final class BackedUpCatalog {
       }
       try memory.resize(to: 2 * bytes)
     }
-    adoptImplicitTables(transaction.catalog.context)
+    registerImplicitTables(transaction.catalog.context)
     moveListsOfNamedStorage()
     try select(source)
     completePartitionTrees()
@@ -82,7 +82,7 @@ final class BackedUpCatalog {
   }
 
   /// Gives the implicit tables descriptors with ordinary OIDs, and points their dependents at them.
-  private func adoptImplicitTables(_ context: any CatalogContext) {
+  private func registerImplicitTables(_ context: any CatalogContext) {
     guard let first = implicitTables.first.map({ TableDescriptor.oid(ofImplicit: $0) }) else { return }
     let oids = first..<first + 3 * OID(implicitTables.count)
     let directory = TableDirectory(generation: 0, tables: implicitTables, isStandby: false)

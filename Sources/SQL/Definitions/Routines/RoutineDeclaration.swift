@@ -54,7 +54,7 @@ struct RoutineDeclaration {
       {
         return type
       }
-      return try TableAdopter(editor).adopting(Binder(session.statement, names: names).resolve(name).type)
+      return try TableRegistrar(editor).registering(Binder(session.statement, names: names).resolve(name).type)
     case .ofColumn(let table, let name):
       let relation = try names.relation(table)
       try session.access.authorize(names.usage(ofSchemaOf: relation, in: session.transaction.database))

@@ -43,7 +43,9 @@ struct RoutineEditor {
     let draft = try RoutineDeclaration(editor).descriptor(of: syntax, in: schema)
     if replaces, let old = catalog.routine(like: draft) { try session.access.requireOwnership(of: securable(old)) }
     try editor.requireUsage(of: draft.types)
-    if try TableAdopter(editor).adoptTables(among: draft.dependencies) { return try create(syntax, replaces: replaces) }
+    if try TableRegistrar(editor).registerTables(among: draft.dependencies) {
+      return try create(syntax, replaces: replaces)
+    }
     try lockName(of: draft)
     try editor.depend(on: draft.dependencies)
     // The declaration is bound again once nothing that it uses can change.

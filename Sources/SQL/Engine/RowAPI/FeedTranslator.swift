@@ -280,7 +280,7 @@ final class FeedTranslator {
         return SQLChange(table: table.name, scope: scope, .schema(action, description: json), at: mark)
       }
       if described[0] == nil, !isSnapshot, let new = described[1], new.table.hasNamedStorage {
-        // The transaction that adopts a table can also change it.
+        // The transaction that registers a table can also change it.
         var implicit: [UInt8] = []
         new.table.typedStorage?.description.appendJSON(to: &implicit)
         return new.json == implicit && new.scope == TableScope() ? [] : [event(.alter, 1)].compactMap(\.self)

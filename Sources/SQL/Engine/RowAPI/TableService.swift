@@ -25,7 +25,7 @@ package final class TableService {
 
   /// Parsing this many bytes of a request is one unit of work (`WorkCounter`).
   private static let bytesPerWork = 2
-  private static let adoptionPause = Nanoseconds.milliseconds(20)
+  private static let registrationPause = Nanoseconds.milliseconds(20)
 
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, authority: .system)
@@ -98,8 +98,8 @@ package final class TableService {
       call.noteRejection()
       try session.node.perform(.refreshDirectory)
       do { return try reply(to: call) } catch is NoSQLTable {}
-      // An implicit table has no descriptor whose lock would wait for the transaction that adopts it.
-      try session.timer.sleep(Self.adoptionPause)
+      // An implicit table has no descriptor whose lock would wait for the transaction that registers it.
+      try session.timer.sleep(Self.registrationPause)
     }
   }
 

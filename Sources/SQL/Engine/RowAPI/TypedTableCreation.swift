@@ -81,7 +81,7 @@ final class TypedTableCreation {
     if try prepare() { return .prepared }
     try recordOwner()
     let created = try createStorage()
-    if isDescribed, let storage { try definitions.adopt(created: storage, isRepeated: false, call.session) }
+    if isDescribed, let storage { try definitions.register(created: storage, isRepeated: false, call.session) }
     return .created(created)
   }
 
@@ -134,7 +134,7 @@ final class TypedTableCreation {
   private func resume(_ reply: Reply) throws -> Step {
     guard let storage else { throw Problem.noQuorum }
     if call.node.directory.allowsDescriptor(for: name) {
-      try definitions.adopt(created: storage, isRepeated: true, call.session)
+      try definitions.register(created: storage, isRepeated: true, call.session)
     } else if call.node.directory.table(storage.id) != nil {
       try recordOwner()
     }

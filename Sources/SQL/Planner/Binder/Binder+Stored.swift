@@ -207,7 +207,7 @@ extension Binder {
       references.append(reference)
       return (relation, nil)
     }
-    // An implicit table has another OID on a standby, after a restore and once it is adopted. Its storage does not change.
+    // An implicit table has another OID on a standby, after a restore and once it is registered. Its storage does not change.
     func find(_ reference: ViewDescriptor.Reference) -> Relation? {
       if reference.oid < 16_384 {
         let tables = names.catalog.context.systemTables(of: reference.postgresVersion ?? .v15)

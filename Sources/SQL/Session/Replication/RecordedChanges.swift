@@ -39,7 +39,7 @@ package struct RecordedChanges {
   func add(rewriteOf old: TableDescriptor, as new: TableDescriptor) throws {
     guard include(old) || include(new) else { return }
     var oids: Set<OID> = [old.oid, new.oid]
-    // The transaction may have written to the table before it has adopted it.
+    // The transaction may have written to the table before it has registered it.
     if old.hasNamedStorage, let stored = node.directory.table(named: old.storage) {
       oids.insert(TableDescriptor.oid(ofImplicit: stored))
     }

@@ -152,7 +152,7 @@ final class ChangeApplier {
   private func route(of relation: SourceRelation) throws -> Route {
     try target.statement {
       let table = try target.lockTable(relation.name)
-      target.followAdoption(of: table, publishedAs: relation.id)
+      target.followRegistration(of: table, publishedAs: relation.id)
       let copiedAt = target.tables[table.oid]?.copiedAt
       if copiedAt == nil { target.noteIgnored(relation.name) }
       let catalog: StoredCatalog = target.state.transaction.stored

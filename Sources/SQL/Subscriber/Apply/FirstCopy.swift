@@ -43,7 +43,7 @@ struct FirstCopy {
   private func copy(_ table: SourceTable, at lsn: UInt64, from connection: PGConnection) throws {
     let local = try target.statement { () throws -> TableDescriptor in
       let found = try target.lockTable(table.name)
-      target.followAdoption(of: found, publishedAs: table.oid)
+      target.followRegistration(of: found, publishedAs: table.oid)
       return found
     }
     guard var record = target.tables[local.oid], record.copiedAt == nil else { throw SQLError.concurrentSchemaChange }

@@ -91,12 +91,12 @@ final class TargetSession {
     changedTables.insert(table.oid)
   }
 
-  /// Moves the record of a table that has been adopted to its new OID. It must be called within `statement`.
-  func followAdoption(of table: TableDescriptor, publishedAs source: OID?) {
+  /// Moves the record of a table that has been registered to its new OID. It must be called within `statement`.
+  func followRegistration(of table: TableDescriptor, publishedAs source: OID?) {
     guard tables[table.oid] == nil else { return }
     let catalog = state.transaction.catalog
     let earlier: [SubscribedTable] = tables.values.filter {
-      $0.predatesAdoption(of: table, publishedAs: source, in: catalog)
+      $0.predatesRegistration(of: table, publishedAs: source, in: catalog)
     }
     guard var record = earlier.min(by: { $0.oid < $1.oid }) else { return }
     tables[record.oid] = nil

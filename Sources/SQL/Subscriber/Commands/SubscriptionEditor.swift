@@ -183,7 +183,7 @@ final class SubscriptionEditor {
     var records = try store.tables(of: definition.oid)
     let recorded = Set(records.map { $0.oid })
     for (local, sourceOID) in published where !recorded.contains(local.oid) {
-      let found = records.firstIndex { $0.predatesAdoption(of: local, publishedAs: sourceOID, in: names.catalog) }
+      let found = records.firstIndex { $0.predatesRegistration(of: local, publishedAs: sourceOID, in: names.catalog) }
       guard let position = found else { continue }
       try store.write(.table(subscription: definition.oid, records[position].oid), nil, in: storage)
       records[position].oid = local.oid

@@ -62,7 +62,7 @@ final class SQLSessions: SessionRunner {
   private let lanes: Lanes
   private let helpers: ScanHelpers
   private let trapReporter: TrapReporter
-  private let adoption: AdoptionScheduler
+  private let registration: RegistrationScheduler
   private let replicaRules = ReplicaRuleScheduler()
   let expiry: ExpiryScheduler
   let consumers = ConsumerMonitor()
@@ -105,7 +105,7 @@ final class SQLSessions: SessionRunner {
     helpers = ScanHelpers(scheduler, injector: shared.trapInjector)
     trapReporter = TrapReporter(
       ledger: shared.traps, monitor: shared.monitor, endsProcess: shared.testSwitches.hasFatalTraps, log: log)
-    adoption = AdoptionScheduler(log: log)
+    registration = RegistrationScheduler(log: log)
     self.node = node
     expiry = ExpiryScheduler(roles: node.roles)
     self.inbox = inbox
@@ -318,7 +318,7 @@ final class SQLSessions: SessionRunner {
 
   func startBackgroundWork(at now: Instant) {
     launchSubscriptions()
-    adoption.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
+    registration.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     replicaRules.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     expiry.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     consumers.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)

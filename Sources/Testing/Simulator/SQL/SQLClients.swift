@@ -222,7 +222,7 @@ final class SQLClients: ScriptedClient {
     return .milliseconds(random.below(random.chance(1, outOf: 2) ? 5 : longPause))
   }
 
-  /// Sweeps and adopts on one node until nothing is left and `continues` is false. Returns false if the node was lost.
+  /// Sweeps and registers on one node until nothing is left and `continues` is false. Returns false if the node was lost.
   private func sweep(_ coroutine: Coroutine, while continues: () -> Bool) -> Bool {
     var isComplete = false
     _ = connected(coroutine) { connection in
@@ -235,7 +235,7 @@ final class SQLClients: ScriptedClient {
         if rounds.isMultiple(of: 2) { connection.engine.sweeps.requestSurvey() }
         // `SnapshotWorkload` needs a table without a schema key.
         if rounds % 4 == 1, !focus.readsSnapshots || !isActive {
-          _ = AdoptionTask(engine: connection.engine, host: connection).run()
+          _ = RegistrationTask(engine: connection.engine, host: connection).run()
         }
         isComplete = !sweeper.sweep()
         if isActive, phase == .primary { access.drainQueue(connection) }

@@ -25,7 +25,7 @@ final class SnapshotLog {
 /// Three tables have two rows each, which a split can separate. Column `own` of a row is incremented alone. Column `common` of all
 /// rows is incremented by one transaction, which sometimes also moves `rights` to new storage.
 ///
-/// `middles` has typed storage, and always a shard of its own. Until it is adopted, it has no schema key. Validating such a key closes
+/// `middles` has typed storage, and always a shard of its own. Until it is registered, it has no schema key. Validating such a key closes
 /// the commit timestamp in the shard, and hides a local snapshot that is taken too early.
 ///
 /// - A statement sees every increment that was acknowledged before it began.

@@ -70,7 +70,7 @@ extension Simulation {
   }
 
   /// Keeps SQL's sessions out of the calls whose checks concern stored tables. The tables that clients create in this way are
-  /// implicit, and maintenance adopts them while they are in use.
+  /// implicit, and maintenance registers them while they are in use.
   private func scoped(_ operation: ClientOperation) -> ClientOperation {
     guard sql != nil else { return operation }
     switch operation {

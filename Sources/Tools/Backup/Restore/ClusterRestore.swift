@@ -27,7 +27,7 @@ struct ClusterRestore {
     }
   }
 
-  /// Returns whether to leave out the backup's catalog, because the cluster has objects of its own, and adoption can take its place.
+  /// Returns whether to leave out the backup's catalog, because the cluster has objects of its own, and registration can take its place.
   func keepsCatalog() throws -> Bool {
     let names = plan.tables.map(\.name).filter { !$0.isFenceMarker }
     guard names.filter(\.isStoredBySQL) == [Name(KeyValueTable.catalogName)],
@@ -37,7 +37,7 @@ struct ClusterRestore {
     return try SQLMetadata(archive, plan)[KeyValueTable.catalogName].essentialObjects(markers: markers).isEmpty
   }
 
-  /// Throws unless the restore would replace nothing but roles, and descriptors that adoption writes again.
+  /// Throws unless the restore would replace nothing but roles, and descriptors that registration writes again.
   func checkTarget(marker: String) throws {
     let names = Set(tables.map { Name($0.name) })
     guard !names.contains(Name(marker)) else {

@@ -3,7 +3,7 @@ import FSEncoding
 import FSSchema
 
 /// Recognizes the descriptor of a table that no schema change has touched since the row API created it. Such a table survives the
-/// loss of its descriptor, because it is adopted again (Docs/Decisions/0173).
+/// loss of its descriptor, because it is registered again (Docs/Decisions/0173).
 ///
 /// Any member that is not listed here counts as a change. The owner is also in the access policy.
 enum DerivedDescriptor {

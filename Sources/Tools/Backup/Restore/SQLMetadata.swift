@@ -70,7 +70,7 @@ struct MetadataRows {
       .compactMap { NamedObject.parse(key: $0, value: values[$0]) }.sorted { $0.name < $1.name }
   }
 
-  /// The objects that would be lost with this catalog. The others are `public`, and the tables whose descriptors adoption would
+  /// The objects that would be lost with this catalog. The others are `public`, and the tables whose descriptors registration would
   /// derive again from their storage. `markers` has the descriptions of the fences' markers.
   func essentialObjects(markers: [String]) throws(CommandError) -> [NamedObject] {
     let descriptions = try markers.map(TableDescription.init(backedUp:))
@@ -135,7 +135,7 @@ struct SQLMetadata {
     if let change = record.change {
       let new = NamedObject.parse(key: key, value: value)
       let old = NamedObject.parse(key: key, value: self[table].values[key])
-      // One transaction can adopt a table and rename it.
+      // One transaction can register a table and rename it.
       if let name = old?.name ?? new?.namedStorage, old.map({ !$0.hasSameName(as: new) }) ?? (name != new?.name) {
         lastRemovals[name] = max(lastRemovals[name] ?? 0, change.at.timestamp)
       }

@@ -1,4 +1,4 @@
-"""Tests how tables with typed storage are created, adopted and dropped. test_conversion.py has their rewrites."""
+"""Tests how tables with typed storage are created, registered and dropped. test_conversion.py has their rewrites."""
 
 import concurrent.futures
 import unittest
@@ -50,15 +50,15 @@ class TypedStorage(unittest.TestCase):
         return caught.exception.code
 
     def test_a_table_without_a_descriptor_gets_one_in_the_background(self):
-        """This test runs first, so the adoption also creates the catalog."""
+        """This test runs first, so the registration also creates the catalog."""
         for number in range(70):
             create(database.client.using(STORAGE), f"bare{number}", colocation="bare")
         table = database.client.on("bare0")
         etag = table.put(1, 1).headers["etag"]
-        database.wait(lambda: self.described("^bare") == 70, "all tables are adopted")
+        database.wait(lambda: self.described("^bare") == 70, "all tables are registered")
         table.using({"if-match": etag}).put(1, 2)
 
-    def test_changes_adopt_a_table_on_demand(self):
+    def test_changes_register_a_table_on_demand(self):
         for number, change in enumerate(("create unique index on {} (v)", "begin; lock {0}; alter table {0} add unique (v); commit")):
             create(database.client.using(STORAGE), f"early{number}").put(1, 1)
             self.sql.execute(change.format(f"early{number}"))

@@ -8,10 +8,10 @@ import FSServer
 import FSTables
 import Logging
 
-/// Runs `AdoptionTask` on the leader of the system shard whenever there may be new implicit tables, and logs its results.
+/// Runs `RegistrationTask` on the leader of the system shard whenever there may be new implicit tables, and logs its results.
 ///
 /// That is after an election, a restore or a promotion, and after a stored table has been created.
-final class AdoptionScheduler {
+final class RegistrationScheduler {
   private let log: Logger
   /// `Catalog.nextTable` when the last run began. Nil if there has been none since the node became responsible.
   private var examined: TableID?
@@ -40,9 +40,9 @@ final class AdoptionScheduler {
     examined = catalog.nextTable
     let isOverdue = retryPause == Self.retryPauseMax && now >= nextWarning
     if isOverdue { nextWarning = now + Self.interval }
-    isRunning = sessions.call(for: .task("adoption")) { [log] fiber, engine in
+    isRunning = sessions.call(for: .task("registration")) { [log] fiber, engine in
       fiber.leaveLane()
-      let report = AdoptionTask(engine: engine, host: fiber).run()
+      let report = RegistrationTask(engine: engine, host: fiber).run()
       Self.write(report, isOverdue: isOverdue, to: log)
       return report.isComplete ? Reply(outcome: .done) : Reply(Problem(.conflict, "Some tables are still implicit."))
     } then: { [self] reply in
@@ -53,10 +53,10 @@ final class AdoptionScheduler {
     }
   }
 
-  private static func write(_ report: AdoptionTask.Report, isOverdue: Bool, to log: Logger) {
+  private static func write(_ report: RegistrationTask.Report, isOverdue: Bool, to log: Logger) {
     let remaining: Logger.MetadataValue = "\(report.remaining)"
-    if report.adopted > 0 {
-      log.info("added tables to the catalog", metadata: ["tables": "\(report.adopted)", "remaining": remaining])
+    if report.registered > 0 {
+      log.info("added tables to the catalog", metadata: ["tables": "\(report.registered)", "remaining": remaining])
     }
     guard isOverdue, !report.isComplete else { return }
     let cause = report.error ?? "a schema change or a restore has not finished"

@@ -12,9 +12,9 @@ import FSTables
 /// It neither copies rows nor stops writers, because the descriptor says only what the storage implies. A statement that then
 /// changes the table has to lock the new descriptor.
 ///
-/// Invariant: a stored table gets at most one descriptor, and none after its drop has committed. Its creation, its adoption and its drop
+/// Invariant: a stored table gets at most one descriptor, and none after its drop has committed. Its creation, its registration and its drop
 /// all lock its name.
-struct TableAdopter {
+struct TableRegistrar {
   private let editor: SchemaEditor
   private var transaction: SQLTransaction { editor.transaction }
   private var catalog: CatalogSnapshot { editor.names.catalog }
@@ -25,14 +25,14 @@ struct TableAdopter {
   /// Redirecting a dependent changes nothing for its writers.
   init(_ editor: SchemaEditor) { self.editor = editor.locking(.besideWriters(removesStorage: false)) }
 
-  func canAdopt(_ table: TableDescriptor) -> Bool {
+  func canRegister(_ table: TableDescriptor) -> Bool {
     table.isImplicit && editor.node.directory.allowsDescriptor(for: table.storage)
   }
 
   // MARK: - Existing storage
 
-  /// Adopts the implicit tables among some objects or their tables. Returns true if there was one, so that names have to be resolved again.
-  @discardableResult func adoptTables(among objects: [OID], waits: Bool = true) throws -> Bool {
+  /// Registers the implicit tables among some objects or their tables. Returns true if there was one, so that names have to be resolved again.
+  @discardableResult func registerTables(among objects: [OID], waits: Bool = true) throws -> Bool {
     let tables = Set(objects.filter { $0 >= TableDescriptor.firstImplicitOID }.compactMap(implicitTable)).sorted()
     guard !tables.isEmpty else { return false }
     try editor.node.requireCatalog(of: .standard)
@@ -50,28 +50,30 @@ struct TableAdopter {
     try ObjectRestore.checkIsNotFilling(remaining, editor.node)
     var oid = try editor.allocateOID(count: Self.oidsPerTable * remaining.count)
     for table in remaining {
-      try adopt(table, as: oid, waits: waits)
+      try register(table, as: oid, waits: waits)
       oid += OID(Self.oidsPerTable)
     }
     try editor.refresh()
     return true
   }
 
-  /// Returns the current form of a type, after adopting the table whose row type it is.
-  func adopting(_ type: SQLType) throws -> SQLType {
-    guard let old = type.dependency.flatMap(catalog.table(_:)), try adoptTables(among: [old.oid]) else { return type }
+  /// Returns the current form of a type, after registering the table whose row type it is.
+  func registering(_ type: SQLType) throws -> SQLType {
+    guard let old = type.dependency.flatMap(catalog.table(_:)), try registerTables(among: [old.oid]) else {
+      return type
+    }
     guard let new = catalog.stored.table(storedIn: old.storage) else { throw SQLError.droppedConcurrently }
     return catalog.resolved(type.mappingOIDs { _ in new.oid })
   }
 
   private func implicitTable(withPart oid: OID) -> OID? {
-    guard let table = catalog.directoryEntry(withPart: oid).flatMap(catalog.table(storedIn:)), canAdopt(table) else {
+    guard let table = catalog.directoryEntry(withPart: oid).flatMap(catalog.table(storedIn:)), canRegister(table) else {
       return nil
     }
     return table.oid
   }
 
-  private func adopt(_ old: TableDescriptor, as oid: OID, waits: Bool) throws {
+  private func register(_ old: TableDescriptor, as oid: OID, waits: Bool) throws {
     try checkIsNotSealed(old)
     let keyName = try claimKeyName(of: old, waits: waits)
     try redirectDependents(of: old, to: oid, waits: waits)
@@ -106,10 +108,10 @@ struct TableAdopter {
 
   // MARK: - New storage
 
-  /// Adopts storage that the transaction has created after claiming its name. The commit must follow at once.
+  /// Registers storage that the transaction has created after claiming its name. The commit must follow at once.
   ///
   /// If the catalog has no space for the descriptor, the table remains implicit.
-  func adopt(created storage: Table) throws {
+  func register(created storage: Table) throws {
     let table = TableDescriptor(implicit: storage, catalog.context)
     let keyName = try claimKeyName(of: table, waits: true)
     let oid = try editor.reserveOIDs(count: Self.oidsPerTable, in: transaction.storage).oids.lowerBound
@@ -118,9 +120,9 @@ struct TableAdopter {
     }
   }
 
-  /// Repeats the rest of a creation whose transaction has failed, or may have. Another one may have adopted the storage since.
+  /// Repeats the rest of a creation whose transaction has failed, or may have. Another one may have registered the storage since.
   func resumeCreation(of storage: Table) throws {
-    try adoptTables(among: [TableDescriptor.oid(ofImplicit: storage)])
+    try registerTables(among: [TableDescriptor.oid(ofImplicit: storage)])
     guard let oid = catalog.stored.table(storedIn: storage.name)?.oid else { return }
     var table = try editor.lockTable(oid)
     let object = editor.access.securable(.table(table))

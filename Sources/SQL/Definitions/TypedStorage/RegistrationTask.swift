@@ -6,10 +6,10 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Adopts all implicit tables in the background, in short transactions that wait for no schema change (Docs/Decisions/0173).
-package final class AdoptionTask {
+/// Registers all implicit tables in the background, in short transactions that wait for no schema change (Docs/Decisions/0173).
+package final class RegistrationTask {
   package struct Report: Sendable {
-    package var adopted = 0
+    package var registered = 0
     package var remaining = 0
     /// Nil if the remaining tables only wait for other transactions, a restore or a promotion.
     package var error: String?
@@ -36,7 +36,7 @@ package final class AdoptionTask {
       let tables = try implicitTables()
       report.remaining = tables.count
       guard !node.isStandby, node.directory.tables(withPrefix: StorageName.restoreMarker).isEmpty else { return report }
-      for batch in tables.chunks(ofCount: Self.tablesPerTransaction) { try adopt(batch[...], &report) }
+      for batch in tables.chunks(ofCount: Self.tablesPerTransaction) { try register(batch[...], &report) }
     } catch { report.error = SQLError(error).message }
     return report
   }
@@ -50,29 +50,29 @@ package final class AdoptionTask {
   }
 
   /// Divides a batch that fails, so that one table cannot keep the others implicit. Throws an error that concerns all tables.
-  private func adopt(_ tables: ArraySlice<Table>, _ report: inout Report) throws {
+  private func register(_ tables: ArraySlice<Table>, _ report: inout Report) throws {
     guard let first = tables.first, node.host.interruption == nil else { return }
     do {
-      if try adopt(tables.map(TableDescriptor.oid(ofImplicit:))) { report.adopted += tables.count }
+      if try register(tables.map(TableDescriptor.oid(ofImplicit:))) { report.registered += tables.count }
       report.remaining -= tables.count
     } catch {
       let cause = SQLError(error)
       if [.diskFull, .outOfMemory, .readOnlyTransaction, .invalidSchemaName].contains(cause.state) { throw cause }
       if tables.count > 1 {
-        try adopt(tables.prefix(tables.count / 2), &report)
-        try adopt(tables.dropFirst(tables.count / 2), &report)
+        try register(tables.prefix(tables.count / 2), &report)
+        try register(tables.dropFirst(tables.count / 2), &report)
       } else if cause.state != .lockNotAvailable {
         report.error = "table \(first.name): \(cause.message)"
       }
     }
   }
 
-  private func adopt(_ oids: [OID]) throws -> Bool {
+  private func register(_ oids: [OID]) throws -> Bool {
     node.startStatementTimer(timeout: Self.transactionTime)
     defer { node.timer.stop() }
     try node.requireCatalog(of: .standard)
     return try session.inOwnTransaction(on: .standard) {
-      try TableAdopter(SchemaEditor(session)).adoptTables(among: oids, waits: false)
+      try TableRegistrar(SchemaEditor(session)).registerTables(among: oids, waits: false)
     }
   }
 }
