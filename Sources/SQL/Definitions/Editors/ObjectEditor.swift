@@ -100,7 +100,6 @@ struct ObjectEditor {
         try requireCreation(in: relation.identity.schema, by: owner)
       }
       try access.transfer(securable, to: owner)
-      if case .table(let table) = relation, table.isImplicit { return }
       for var sequence in editor.names.catalog.sequences(ownedBy: relation.identity.oid) {
         try access.transfer(editor.access.securable(.sequence(sequence)), to: owner)
         sequence.owner = owner
@@ -196,8 +195,6 @@ struct ObjectEditor {
       throw SQLError.wrongKind(object.name, object.kind)
     }
     switch (relation, object.part) {
-    case (.table(let table), _) where table.isImplicit, (.index(_, let table), _) where table.isImplicit:
-      throw editor.lacksDescriptor(for: "changing table \"\(table.name)\"")
     case (.table(var table), .whole):
       (table.name, table.schema, table.owner, table.comment) = try changed(
         table.name, table.schema, table.owner, table.comment, relation.kind)

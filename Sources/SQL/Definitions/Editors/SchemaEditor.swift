@@ -248,7 +248,7 @@ struct SchemaEditor {
 
   /// Locks the relation that a name refers to, or for an index its table. Returns nil if there is none.
   ///
-  /// An implicit table is registered first if that is possible, unless it is to be dropped.
+  /// Only a drop can get an implicit table. For any other change it is registered first, which fails with 55000 during a restore.
   func lockRelation(_ name: Syntax.Name, for right: Right = .ownership) throws -> Relation? {
     var locked: OID?
     while let relation = try names.find(name) {
@@ -259,7 +259,12 @@ struct SchemaEditor {
       try require(right, to: relation)
       guard oid != locked else { return relation }
       let isDropped = if case .drop = right { true } else { false }
-      if !isDropped, try TableRegistrar(self).registerTables(among: [oid]) { continue }
+      if !isDropped, oid >= TableDescriptor.firstImplicitOID, let table = names.catalog.table(oid) {
+        guard try TableRegistrar(self).registerTables(among: [oid]) else {
+          throw lacksDescriptor(for: "changing table \"\(table.name)\"")
+        }
+        continue
+      }
       try lock([.object(oid)], SessionLock(schemaLock.mode))
       locked = oid
     }
@@ -278,12 +283,6 @@ struct SchemaEditor {
     guard case .table(let table) = relation, table.materialized == nil else {
       throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table")
     }
-    return try requireDescriptor(of: table)
-  }
-
-  /// Returns a table that has been locked. Throws 55000 if it is still implicit.
-  func requireDescriptor(of table: TableDescriptor) throws -> TableDescriptor {
-    guard !table.isImplicit else { throw lacksDescriptor(for: "changing table \"\(table.name)\"") }
     return table
   }
 

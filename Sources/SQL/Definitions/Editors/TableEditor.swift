@@ -254,14 +254,10 @@ struct TableEditor {
       guard !table.isPartitioned || !name.isOnly else {
         throw SQLError(.wrongObjectType, "cannot truncate only a partitioned table", hint: "Omit ONLY.")
       }
-      if !table.isImplicit {
-        // As with partitions, the privilege on the named table suffices.
-        let inheritors = try name.isOnly ? [] : InheritanceEditor(editor).lockInheritors(of: table.oid)
-        let known = Set(oids)
-        oids += ([table] + inheritors).map { $0.oid }.filter { !known.contains($0) }
-      } else {
-        _ = try run(Syntax.Modification(table: name, action: .delete, returning: []))
-      }
+      // As with partitions, the privilege on the named table suffices.
+      let inheritors = try name.isOnly ? [] : InheritanceEditor(editor).lockInheritors(of: table.oid)
+      let known = Set(oids)
+      oids += ([table] + inheritors).map { $0.oid }.filter { !known.contains($0) }
     }
     // A partition of a table that is named later may refer to an earlier one.
     for oid in oids {

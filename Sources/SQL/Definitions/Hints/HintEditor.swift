@@ -69,9 +69,6 @@ struct HintEditor {
       }
       switch (relation, change) {
       case (.table, .parameters(let list)) where list.hints.isEmpty: break
-      case (.table(let table), _) where table.isImplicit,
-        (.index(_, let table), _) where table.isImplicit:
-        throw editor.lacksDescriptor(for: "a storage hint for table \"\(table.name)\"")
       case (.table(var table), _):
         try apply(change, to: &table)
         try editor.save(.table(table))

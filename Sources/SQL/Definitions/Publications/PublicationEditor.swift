@@ -295,7 +295,7 @@ struct PublicationEditor {
     if case .table = try editor.names.relation(name), case .table(let table)? = try tables.lockRelation(name),
       table.isPublishable
     {
-      return try editor.requireDescriptor(of: table)
+      return table
     }
     throw SQLError(
       .invalidParameterValue, "cannot add relation \"\(name.name)\" to a publication",

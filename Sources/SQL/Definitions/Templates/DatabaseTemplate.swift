@@ -45,7 +45,7 @@ struct DatabaseTemplate {
     {
       throw SQLError(
         .objectNotInPrerequisiteState, "table \"\(table.name)\" is not in the catalog yet, and cannot be copied",
-        hint: "Finalize the upgrade, or wait until the restore has ended.")
+        hint: "Try again in a moment, or when the restore has finished.")
     }
     try DatabaseOccupancy(editor.node, editor.access, editor.notices).requireNoSessions(of: source, terminates: false)
     let record = CatalogKey.restore(target.oid)

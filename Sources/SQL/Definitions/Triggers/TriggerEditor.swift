@@ -129,11 +129,10 @@ struct TriggerEditor {
   // MARK: - CREATE TRIGGER
 
   private func create(_ syntax: Syntax.Trigger) throws {
-    guard var relation = try editor.lockRelation(syntax.relation, for: .privilege(.trigger)) else {
+    guard let relation = try editor.lockRelation(syntax.relation, for: .privilege(.trigger)) else {
       throw editor.names.missingSchema(of: syntax.relation) ?? editor.names.missingRelation(syntax.relation)
     }
     try Self.checkKind(of: syntax, on: relation)
-    if case .table(let table) = relation { relation = .table(try editor.requireDescriptor(of: table)) }
     guard let table = relation.asTable, table.materialized == nil else {
       throw SQLError(.wrongObjectType, "relation \"\(syntax.relation.name)\" cannot have triggers")
     }

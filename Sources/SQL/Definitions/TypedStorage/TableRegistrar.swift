@@ -20,12 +20,12 @@ struct TableRegistrar {
   private var catalog: CatalogSnapshot { editor.names.catalog }
 
   /// For the table, the index of its primary key, and that constraint.
-  static let oidsPerTable = 3
+  private static let oidsPerTable = 3
 
   /// Redirecting a dependent changes nothing for its writers.
   init(_ editor: SchemaEditor) { self.editor = editor.locking(.besideWriters(removesStorage: false)) }
 
-  func canRegister(_ table: TableDescriptor) -> Bool {
+  private func canRegister(_ table: TableDescriptor) -> Bool {
     table.isImplicit && editor.node.directory.allowsDescriptor(for: table.storage)
   }
 
@@ -95,7 +95,7 @@ struct TableRegistrar {
   }
 
   /// Points the objects that use an implicit table at its new OIDs. The columns keep their ids.
-  func redirectDependents(of old: TableDescriptor, to first: OID, waits: Bool = true) throws {
+  private func redirectDependents(of old: TableDescriptor, to first: OID, waits: Bool) throws {
     let keys = catalog.entries(dependingOnImplicit: old.oid).map(\.key)
     guard !keys.isEmpty else { return }
     try editor.lock(keys, SessionLock(.shareUpdateExclusive, waits: waits))
@@ -161,7 +161,7 @@ struct TableRegistrar {
 
 extension TableDescriptor {
   /// Returns an implicit table with ordinary OIDs.
-  func renumbered(from first: OID, keyName: String) -> TableDescriptor {
+  fileprivate func renumbered(from first: OID, keyName: String) -> TableDescriptor {
     var table = self
     table.oid = first
     table.primaryKey?.oid = first + 1
