@@ -18,6 +18,7 @@ from psycopg import errors
 import marks
 import postgres
 from client import A, CUTS, NODES, retrying
+from test_typed_storage import FIRST_IMPLICIT_OID
 from test_upgrade import OLD, Case, Transfers
 
 SCHEMA = """
@@ -312,3 +313,72 @@ class WholeUpgradeFromPreviousRelease(Case):
                 from pg_logical_slot_get_binary_changes('shop', null, null, 'proto_version', '1', 'publication_names', 'shop')""")
             self.assertEqual(bytes(message[0] for message in messages), b"BRUC")
             self.assertIn(b"PUBLISHED", messages[2])
+
+
+@marks.full
+@unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "FS_PREVIOUS_RELEASE is not set")
+class ImplicitTablesFromPreviousRelease(Case):
+    # While a table with this name exists, as during the restore of an object, tables are not registered in the background.
+    PAUSE = "restore_incomplete_test"
+
+    def create_storage(self, site, name, columns):
+        """Creates typed storage without a descriptor. The first column is the key."""
+        fields = [{"name": column, "type": type, "nullable": type == "text"} for column, type in columns.items()]
+        site.client.call("POST", "/v1/restore/tables", {"name": name, "columns": fields, "primary_key": [fields[0]["name"]]})
+        return site.client.on(name)
+
+    def implicit(self, site):
+        query = f"select relname from pg_class where relkind = 'r' and oid >= {FIRST_IMPLICIT_OID}"
+        return {name for name, in self.execute(site, 1, query)} - {self.PAUSE}
+
+    def test_a_cluster_with_a_slot_and_a_subscriber_is_upgraded_under_load(self):
+        """The slot decodes the implicit table `accounts`. The subscriber writes to the implicit table `orders`."""
+        pair = {"k": "int64", "v": "int64"}
+        with self.previous_release():
+            source, subscriber = self.site(), self.site()
+            self.execute(source, 1, SCHEMA + "; create publication shop for table orders")
+            for site in (source, subscriber):
+                self.create_storage(site, self.PAUSE, pair)
+            accounts = self.create_storage(source, "accounts", pair | {"padding": "text"})
+            self.create_storage(source, "early", pair)
+            self.execute(source, 1, "insert into early values (1, 1); grant select on early to clerk")
+            self.create_storage(subscriber, "orders", {"id": "int64", "tenant": "text", "label": "text"})
+            cluster = source.cluster
+            hosts, ports = ",".join([cluster.host] * len(NODES)), ",".join(map(str, cluster.ports[:len(NODES)]))
+            connection = f"host={hosts} port={ports} dbname=filestore user=admin password={cluster.token} sslmode=require"
+            self.execute(subscriber, 1, f"create subscription shop connection '{connection}' publication shop")
+        consumer, unread = SlotConsumer(cluster, "read"), SlotConsumer(cluster, "unread")
+
+        with Transfers(accounts) as transfers, Orders(cluster).running() as orders:
+            def work(node=1):
+                """Waits for new writes, and until the slot and the subscriber have them."""
+                transfers.advance()
+                orders.advance()
+                consumer.catch_up(node)
+                wanted = orders.count - 1
+                cluster.wait(lambda: self.execute(subscriber, node, f"select id from orders where id = {wanted}"), f"order {wanted} arrives", 120)
+
+            work()
+            for node in NODES:
+                for site in (subscriber, source):
+                    self.restart(site, OLD, node)
+                work(node)
+                if node == 1:
+                    # A schema change registers its table, and the nodes of release 1.2.0 obey the descriptor.
+                    self.execute(source, 1, "create unique index on early (v)")
+                    self.assertRaises(errors.UniqueViolation, self.execute, source, 2, "insert into early values (2, 1)")
+            self.assertEqual([self.implicit(site) for site in (source, subscriber)], [{"accounts"}, {"orders"}])
+            for site in (subscriber, source):
+                self.execute(site, 1, f"drop table {self.PAUSE}")
+                site.cluster.wait(lambda: not self.implicit(site), "all tables are registered", 120)
+                work()
+                self.assertIn("cluster version 4", self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD))
+                work()
+
+        self.assertEqual(dict(retrying(accounts.scan)), transfers.rows)
+        self.assertEqual(self.execute(source, 2, "select v, has_table_privilege('clerk', 'early', 'select') from early"), [(1, True)])
+        for slot in (consumer, unread):
+            slot.catch_up(2)
+            self.assertEqual(slot.inserted, {"accounts": list(transfers.rows), "orders": list(range(orders.count))})
+        query = "select id, tenant, label from orders order by id"
+        cluster.wait(lambda: self.execute(subscriber, 2, query) == self.execute(source, 2, query), "the subscriber has all orders", 120)
