@@ -11,21 +11,34 @@ import FSTables
 // of its storage.
 
 extension ViewDescriptor {
-  /// The implicit tables that the query names, each with its position in `references`.
+  /// The implicit tables that the query names, each with its position in `references`. A query can name a table in FROM, as a type,
+  /// and in a constant of `regclass` or `regtype`. A constant can also name its primary key.
   var implicitReferences: [(position: Int, name: String)] {
-    let positions: [Int] = references.indices.filter {
-      references[$0].oid >= TableDescriptor.firstImplicitOID && references[$0].columns != nil
-    }
+    let positions: [Int] = references.indices.filter { references[$0].oid >= TableDescriptor.firstImplicitOID }
     guard !positions.isEmpty else { return [] }
     let bytes = Array(text.utf8)
     let tokens = Tokens(bytes)
     return positions.compactMap { (position: Int) -> (position: Int, name: String)? in
-      guard let range = tokens.rangeOfName(at: references[position].location),
-        let name = try? Syntax.Name(text: String(utf8: bytes[range]))
+      let reference = references[position]
+      guard let range = tokens.rangeOfName(at: reference.location),
+        let name = try? Syntax.Name(text: Self.nameText(in: String(utf8: bytes[range])))
       else { return nil }
-      return (position, name.name)
+      let namesKey = reference.oid.implicitPart != 0 && name.name.hasSuffix("_pkey")
+      return (position, namesKey ? String(name.name.dropLast("_pkey".count)) : name.name)
     }
   }
+
+  /// Removes the quotes of a string constant, and the brackets of an array type in it.
+  private static func nameText(in token: String) -> String {
+    guard token.hasPrefix("'") else { return token }
+    let content = String(token.dropFirst().dropLast()).replacing("''", with: "'")
+    return content.hasSuffix("[]") ? String(content.dropLast(2)) : content
+  }
+}
+
+extension OID {
+  /// For an OID of an implicit table: 0 for the table itself, 1 for the index of its primary key, and 2 for that constraint.
+  fileprivate var implicitPart: OID { (self - TableDescriptor.firstImplicitOID) % 3 }
 }
 
 extension CatalogSnapshot {
@@ -37,11 +50,16 @@ extension CatalogSnapshot {
     var result = view
     for (position, name) in view.implicitReferences {
       let old = view.references[position]
-      var oid = Self.missingOID
-      if let table = directory?.table(named: name),
-        table.description.columns.elementsEqual(old.columns ?? [], by: { $0.id == $1.id && $0.name == $1.name })
-      {
-        oid = stored.table(storedIn: name)?.oid ?? TableDescriptor.oid(ofImplicit: table)
+      let table = directory?.table(named: name)
+      var oid =
+        table.map { stored.table(storedIn: name)?.oid ?? TableDescriptor.oid(ofImplicit: $0) } ?? Self.missingOID
+      guard let columns = old.columns else {
+        // The text may not have the table's exact name, as in the array type `_name`. The stored OID is then all that is known.
+        if table != nil { result.references[position].oid = oid + old.oid.implicitPart }
+        continue
+      }
+      if table?.description.columns.elementsEqual(columns, by: { $0.id == $1.id && $0.name == $1.name }) != true {
+        oid = Self.missingOID
       }
       result.references[position].oid = oid
       // The third of a table's OIDs is that of its primary key.

@@ -39,6 +39,13 @@ import Testing
     return withExtendedLifetime(host) { RegistrationTask(engine: node.engine, host: host).run() }
   }
 
+  /// Stores definitions with the OIDs of implicit tables, as at cluster version 2. No table is registered during a restore.
+  private func defineWithoutRegistering(_ statements: String) throws {
+    try create(StorageName.restoreMarker)
+    #expect(!node.run(statements).contains { $0.hasPrefix("ERROR") })
+    node.run("drop table \(StorageName.restoreMarker)")
+  }
+
   /// Runs a change and then some statements, both here and on an equal table in the key-value format.
   private func compareWithKeyValueFormat(after change: String) {
     let model = MemoryNode()
@@ -108,15 +115,15 @@ import Testing
     #expect(node.run("delete from n where k = -1; insert into n (k, v, d) values (-2, 0, 1.50)").last == "INSERT 0 1")
   }
 
-  @Test func registrationRedirectsAllDependents() {
-    node.run(
+  @Test func registrationRedirectsAllDependents() throws {
+    try defineWithoutRegistering(
       """
       create view grouped as select k, v from n group by k; create materialized view counted as select count(*) from n;
       create function total() returns numeric return (select sum(v) from n); analyze n;
       create table other (o regclass default 'n'::regclass)
       """)
     #expect(implicitTables == ["n"] && registerAll().registered == 1 && implicitTables.isEmpty)
-    #expect(node.run("select reltuples from pg_class where relname = 'n'") == ["300"])
+    #expect(node.run("select count(*) from pg_stats where tablename = 'n'") == ["0"])
     node.run(
       "alter table n rename to m; alter table m add u int; delete from m where k > 2; refresh materialized view counted"
     )
@@ -127,7 +134,11 @@ import Testing
 
   @Test func aViewFindsItsTablesAfterTheyHaveExchangedTheirIDs() throws {
     try create("m")
-    node.run("create view of_n as table n; create view of_m as table m")
+    try defineWithoutRegistering(
+      """
+      create view of_n as table n; create view of_m as table m;
+      create view named as select 'm'::regclass::text a, 'm_pkey'::regclass::text b, 'm'::regtype::text c, pg_typeof(null::m)::text d
+      """)
     let ids = ["n": node.directory.table(named: "m")?.id, "m": node.directory.table(named: "n")?.id]
     node.setTables(
       node.directory.tables.map { table in
@@ -135,8 +146,10 @@ import Testing
         description.id = ids[table.name].flatMap(\.self) ?? table.id
         return Table(description)
       })
+    #expect(node.run("table named") == ["m|m_pkey|m|m"])
     #expect(registerAll().registered == 2)
     node.run("drop table n cascade")
+    #expect(node.run("table named") == ["m|m_pkey|m|m"])
     #expect(node.run(["table of_n", "select count(*) from of_m"]) == [["ERROR 42P01"], ["300"]])
   }
 
@@ -163,6 +176,7 @@ import Testing
   @Test func nothingIsRegisteredDuringARestore() throws {
     try create(StorageName.restoreMarker)
     #expect(registerAll().registered == 0 && node.run("comment on table n is 'c'") == ["ERROR 55000"])
+    #expect(node.run("truncate n") == ["ERROR 55000"])
     node.run("drop table \(StorageName.restoreMarker)")
     #expect(registerAll().registered == 1)
   }

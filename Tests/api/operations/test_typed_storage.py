@@ -25,6 +25,14 @@ RULES = """
     create role clerk login; grant select on orders to clerk;
     create policy odd on orders using (v % 2 = 1); alter table orders enable row level security;
     create view amounts as select v from orders"""
+# Release 1.2.0 stores these as release 1.1 did: without a resolution, with jsonb as text, and with the OIDs of implicit tables.
+VERSION_2_DEFINITIONS = """
+    create table notes (id smallint primary key, doc jsonb); insert into notes values (1, '{"k": [1.0]}');
+    create index on notes (doc); create index on notes using gin (doc);
+    create view old_types as select nullif(id, 0) as id from notes;
+    create view named as select 'plain'::regclass as a, 'hashed_pkey'::regclass as b, 'colocated'::regtype as c, pg_typeof(null::plain) as d;
+    create function named() returns regclass return 'colocated'::regclass;
+    analyze plain, hashed, colocated"""
 FIRST_IMPLICIT_OID = 0x70000000
 
 
@@ -191,6 +199,28 @@ class RegistrationFromPreviousRelease(test_upgrade.Case):
                 self.assertRaisesRegex(Problem, "forbidden", clerk.on(name).put, B, 0)
                 self.assertEqual(session.execute(f"select padding from of_{name} where k = {A}").fetchall(), [(name,)])
                 self.assertRaisesRegex(errors.DependentObjectsStillExist, f"view of_{name} ", session.execute, f"drop table {name}")
+            self.assertEqual(session.execute("select pg_typeof(id)::text from old_types").fetchall(), [("integer",)])
+            with session.transaction(force_rollback=True):
+                session.execute("insert into notes select 2, doc from notes; set local enable_seqscan = off")
+                for operator in ("=", "@>"):
+                    self.assertEqual(session.execute(f"""select id from notes where doc {operator} '{{"k": [1]}}' order by 1""").fetchall(), [(1,), (2,)])
+            self.check_constants(session)
+
+    def check_constants(self, session):
+        self.assertEqual(session.execute("select a::text, b::text, c::text, d::text, named()::text from named").fetchall(),
+                         [("plain", "hashed_pkey", "colocated", "plain", "colocated")])
+
+    def test_a_restore_reports_a_constant_that_it_cannot_correct(self):
+        old = self.site_at_version_2()
+        backups = f"{old.cluster.directory}/backups"
+        with self.previous_release():
+            old.create("plain")
+            self.execute(old, 1, "create table log (source regclass default 'plain'); create table other (source regclass default 'log')")
+            self.command(old, "backup", "create", backups)
+        old.cluster.kill_all()
+        output = self.command(self.site(), "restore", backups)
+        self.assertIn("an expression of table log has a regclass constant", output)
+        self.assertNotIn("table other", output)
 
     def test_tables_are_registered_in_place_and_views_follow_them(self):
         east, west = self.site_at_version_2(), self.site_at_version_2()
@@ -201,6 +231,7 @@ class RegistrationFromPreviousRelease(test_upgrade.Case):
                 self.execute(east, 1, f"""update {name} set padding = '{name}'; grant select on {name} to clerk;
                                           create view of_{name} as select k, padding from {name} group by k""")
             self.execute(east, 1, "create index on converted (v)")
+            self.execute(east, 1, VERSION_2_DEFINITIONS)
             backups = f"{east.cluster.directory}/backups"
             self.command(east, "backup", "create", backups)
             self.command(west, "dc", "link", "--primary", f"127.0.0.1:{east.cluster.ports[0]}", "--token", self.command(east, "dc", "token").strip())
@@ -217,6 +248,10 @@ class RegistrationFromPreviousRelease(test_upgrade.Case):
         self.execute(east, 3, "create index on plain (v); comment on table hashed is 'registered'")
         self.assertEqual(self.identities(east), before)
         east.cluster.kill_all()
+        self.assertEqual(self.implicit(west), {"plain", "hashed", "colocated"})
+        with postgres.connect(west.cluster) as session:
+            self.assertEqual(session.execute("select count(*) from of_plain").fetchall(), [(len(ROWS),)])
+            self.check_constants(session)
         self.command(west, "dc", "promote", "--yes")
         self.check(west)
         west.cluster.kill_all()

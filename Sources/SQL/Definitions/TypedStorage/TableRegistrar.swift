@@ -77,13 +77,11 @@ struct TableRegistrar {
     try checkIsNotSealed(old)
     let keyName = try claimKeyName(of: old, waits: waits)
     try redirectDependents(of: old, to: oid, waits: waits)
-    var statistics = catalog.stored.statistics(of: old.oid)
-    // At an old snapshot, the deletion makes the commit search for new dependents (`CatalogConflicts`).
-    if statistics != nil || transaction.storage.isolation != .readCommitted {
+    // The statistics are discarded, because after a restore or a promotion they can be those of another table. At an old snapshot, the
+    // deletion also makes the commit search for new dependents (`CatalogConflicts`).
+    if catalog.stored.statistics(of: old.oid) != nil || transaction.storage.isolation != .readCommitted {
       try editor.write(.statistics(old.oid), nil)
     }
-    statistics?.table = oid
-    if let statistics { try editor.write(.statistics(oid), CatalogEntry.statistics(statistics).json) }
     try write(old.renumbered(from: oid, keyName: keyName))
   }
 

@@ -10,7 +10,11 @@ extension Binder {
   /// Within a view, a policy or a standard body: what the name or the literal at this offset of its text refers to.
   func storedReference(at location: Int) -> ViewDescriptor.Reference? {
     // Operators and casts have negative locations, and so have the expressions that the parser adds.
-    location < 0 ? nil : view?.references.first { $0.location == location }
+    guard location >= 0, let view, let position = view.references.firstIndex(where: { $0.location == location }) else {
+      return nil
+    }
+    let stored = view.references[position]
+    return stored.oid < TableDescriptor.firstImplicitOID ? stored : names.catalog.rebound(view).references[position]
   }
 
   /// Returns the value of a definition's literal, or nil if its text has to be read as usual.

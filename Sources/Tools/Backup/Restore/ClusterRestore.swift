@@ -125,7 +125,22 @@ struct ClusterRestore {
       try loader.write(MetadataRows(values: rows.values.filter { last.values[$0.key] == nil }), to: name)
       try loader.write(last, to: name)
     }
-    return (count, warnings)
+    return (count, warnings + Self.warnings(aboutConstantsIn: metadata[KeyValueTable.catalogName]))
+  }
+
+  /// A stored expression has only the OID of a table. That of an implicit table follows from an id which the backup lacks, so the
+  /// server cannot correct it (Docs/Decisions/0301).
+  private static func warnings(aboutConstantsIn catalog: MetadataRows) -> [String] {
+    let firstImplicitOID: UInt64 = 0x7000_0000
+    return catalog.objects.compactMap { (object: NamedObject) -> String? in
+      let json = String(decoding: catalog.values[object.key] ?? [], as: UTF8.self)
+      let lists = json.split(separator: #""objects":["#).dropFirst().map { list in list.prefix { $0 != "]" } }
+      let oids = lists.flatMap { $0.split(separator: ",") }.compactMap { UInt64($0) }
+      guard oids.contains(where: { $0 >= firstImplicitOID }) else { return nil }
+      return
+        "an expression of \(object.kind) \(Pretty.printable(object.name.text)) has a regclass constant that may now name "
+        + "another table. Define that default, check or index again"
+    }
   }
 
   /// Marks the claims of the leases' attached rows as restored (Docs/Decisions/0223).
