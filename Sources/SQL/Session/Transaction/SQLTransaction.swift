@@ -265,10 +265,17 @@ package final class SQLTransaction {
     statements.current.readMode = .snapshot
     storage.beginStatement()
     if definitions.needsReload {
-      try node.timer.onWorker { try definitions.reload(with: session.temporary.schema) }
+      try updateCatalog()
     } else if !definitions.isChecked, !definitions.isChanged {
       definitions.use(cached: node.catalog(of: database), with: session.temporary.schema)
     }
+  }
+
+  /// The transaction's own writes are applied where the session is running, because that work is counted.
+  @inline(never) private func updateCatalog() throws {
+    let temporary = session.temporary.schema
+    guard try !definitions.applyOwnWrites(with: temporary) else { return }
+    try node.timer.onWorker { try definitions.load(with: temporary) }
   }
 
   /// Arranges for the next request to check the catalog with which a plan was made, and to lock the tables that it changes.

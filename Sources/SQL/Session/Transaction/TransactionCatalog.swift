@@ -110,11 +110,6 @@ package final class TransactionCatalog {
   /// Makes `load` read the catalog even if the database has been dropped, as change feeds require.
   func allowDroppedDatabase() { state.readsDroppedDatabase = true }
 
-  /// Ends `needsReload`. Throws 3D000 or 53200.
-  func reload(with temporary: TemporarySchema?) throws {
-    if try !applyOwnWrites(with: temporary) { try load(with: temporary) }
-  }
-
   /// Ends `needsReload` if that takes no request, and otherwise returns false. Its work is counted. Throws 53200.
   func applyOwnWrites(with temporary: TemporarySchema?) throws -> Bool {
     guard let own = try withOwnWrites(as: stored.version) else { return false }
@@ -160,8 +155,8 @@ package final class TransactionCatalog {
     _ = node.publish(committed, of: database)
   }
 
-  /// Reads the catalog at the snapshot, with the transaction's writes.
-  private func load(with temporary: TemporarySchema?) throws {
+  /// Reads the catalog at the snapshot, with the transaction's writes. It ends `needsReload`. Throws 3D000 or 53200.
+  func load(with temporary: TemporarySchema?) throws {
     let loader = try node.catalogLocation(of: database).map { CatalogReader($0.table, in: storage, node) }
     let known = stored.withoutLayers
     let loaded =
