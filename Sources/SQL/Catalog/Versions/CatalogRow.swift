@@ -70,7 +70,12 @@ package final class CatalogRow: Sendable {
   /// `source` is the entry from which the row was encoded, if that is known. Throws XX001.
   package init(_ row: [UInt8], at key: CatalogKey, source: CatalogEntry? = nil, meter: CatalogMeter? = nil) throws {
     let json = Array(KeyValueTable.value(in: row))
-    entry = if let source, source.equalsDecodedForm { source } else { try CatalogEntry(json: json) }
+    if let source, source.equalsDecodedForm {
+      assert((try? CatalogEntry(json: json))?.json == json, "an entry that is not decoded could be")
+      entry = source
+    } else {
+      entry = try CatalogEntry(json: json)
+    }
     guard entry.key == key else { throw SQLError.invalidCatalog }
     let isLarge = json.count >= Self.largeBytes
     let isDropped = isLarge && KeyValueTable.row(entry.json) == row
@@ -124,14 +129,24 @@ package final class CatalogRow: Sendable {
 
 extension CatalogEntry {
   /// Whether decoding the entry's row is certain to succeed, and to reproduce it. A type of the catalog loses its definition that way,
-  /// so nothing that can contain one qualifies.
+  /// so nothing that contains one qualifies.
   fileprivate var equalsDecodedForm: Bool {
     switch self {
     case .sequence(let sequence): sequence.increment != 0 && sequence.type.definition == nil
     case .table(let table):
-      table.columns.allSatisfy { $0.type.definition == nil } && !table.isPartitioned && table.partitionOf == nil
+      table.columns.allSatisfy { $0.type.definition == nil }
+        && (table.partitionKey?.types ?? []).allSatisfy { $0.equalsDecodedForm }
         && table.materialized == nil && table.rowSecurity.isUnused && table.isConsistent
-    default: false
+    case .view(let view): view.columns.allSatisfy { $0.type.equalsDecodedForm }
+    case .routine(let routine):
+      routine.aggregate == nil && routine.movingAggregate == nil && routine.result.equalsDecodedForm
+        && routine.parameters.allSatisfy { $0.type.equalsDecodedForm }
+    case .enumeration, .statistics: true
+    case .database, .schema, .type, .addOn, .publication: false
     }
   }
+}
+
+extension SQLType {
+  fileprivate var equalsDecodedForm: Bool { definition == nil && SQLType(name: name) == self }
 }

@@ -59,14 +59,16 @@ struct TableAnalyzer {
     let statistics = try statistics(of: table)
     try editor.lock([.object(oid)], SessionLock(waits ? .shareUpdateExclusive : .accessShare))
     guard editor.names.catalog.table(oid) != nil else { return }
-    var json = CatalogEntry.statistics(statistics).json
+    var entry = CatalogEntry.statistics(statistics)
+    var json = entry.json
     if json.count > Self.bytesMax || !editor.transaction.definitions.hasSpace(forStatistics: json, of: oid) {
-      json = CatalogEntry.statistics(statistics.summary).json
+      entry = .statistics(statistics.summary)
+      json = entry.json
       editor.notices.add(
         "the statistics of \"\(table.name)\" have no histograms, because they are too large or the setting catalog-memory is too low",
         .warning, severity: .warning)
     }
-    try editor.write(.statistics(oid), json, waits: waits)
+    try editor.write(.statistics(oid), json, source: entry, waits: waits)
     editor.statement.usage(of: oid).noteAnalysis(at: editor.statement.clockTime, isAutomatic: !waits)
     try editor.refresh()
   }
