@@ -17,6 +17,8 @@ package protocol LocalSession: LocalReads, LocalWrites {
   func rollBack(_ slot: SessionRequest.Slot)
   /// Returns the node's tables, unless this function has already returned the same ones.
   func takeNewDirectory() -> TableDirectory?
+  /// Returns true if `SessionCall.refreshDirectory` would find nothing new, because this lane leads the system shard.
+  func hasLatestDirectory() -> Bool
   /// The direct call for `SessionCall.sequence`. It declines unless this lane has a reserve that suffices.
   func execute(_ operation: SequenceOperation, onCounter key: [UInt8]) -> SequenceValues?
   /// Returns where a client should send a call on a stored table. `key` is the state key of its first row, if that is known.

@@ -29,7 +29,8 @@ package protocol LocalWrites: AnyObject {
   /// is full or the transaction has ended.
   func write(_ key: [UInt8], _ row: [UInt8]?, in slot: SessionRequest.Slot) -> Bool
 
-  /// Executes `savepoint`, `release`, `setCommands` or `useSnapshot`. Returns false to decline.
+  /// Executes `savepoint`, `release`, `setCommands`, `useSnapshot` or `passFence`, or `revokeLeases` if there is no lease. Returns false
+  /// to decline.
   func apply(_ call: SessionCall, in slot: SessionRequest.Slot) -> Bool
 
   /// Whether this lane leads one shard with a whole table and a key, in which no transaction has a lock. A write outside

@@ -76,6 +76,9 @@ final class DirectReads {
       && !(system.machine.catalog.wasLinked && lane.isFenced) && !replicaSet.isUnrecoverable(replica)
   }
 
+  /// Returns whether `Lane.catalog` has every change that has been committed.
+  func hasLatestCatalog() -> Bool { canServe(system) }
+
   /// Returns the replica that has a row, if it can serve a read at `timestamp`.
   func leader(of key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> Replica? {
     var replica = recent

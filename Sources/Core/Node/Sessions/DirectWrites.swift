@@ -141,6 +141,13 @@ final class DirectWrites {
     return true
   }
 
+  /// Returns true if the transaction has locked a catalog's version, and no lane can have a lease on it.
+  func isLockedWithoutLeases(_ key: [UInt8], in transaction: Transaction) -> Bool {
+    guard canContinue(transaction), let replica = key.withBytes({ reads.leader(of: $0, at: nil) }) else { return false }
+    return participant.canLockDirectly(in: replica)
+      && participant.isLockedWithoutLeases(key, by: transaction.id, in: replica)
+  }
+
   // MARK: - Writes
 
   func write(_ key: [UInt8], _ row: [UInt8]?, in transaction: Transaction) -> Bool {

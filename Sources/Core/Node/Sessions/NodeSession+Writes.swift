@@ -44,6 +44,7 @@ extension NodeSession: LocalWrites {
     case .release(let savepoint): return transaction.buffer.release(savepoint: savepoint)
     case .setCommands(let commands): transaction.buffer.setCommands(commands)
     case .passFence(let table): transaction.passFence(of: table)
+    case .revokeLeases(let key): return components.directWrites.isLockedWithoutLeases(key, in: transaction)
     case .useSnapshot(let timestamp): slot(name).use(timestamp)
     default: return false
     }

@@ -100,6 +100,8 @@ final class NodeSession: LocalSession {
     return components.directories.directory
   }
 
+  func hasLatestDirectory() -> Bool { components.directReads.hasLatestCatalog() }
+
   func execute(_ operation: SequenceOperation, onCounter key: [UInt8]) -> SequenceValues? {
     components.sequences.executeAtOnce(operation, on: key)
   }

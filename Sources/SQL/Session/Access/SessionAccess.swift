@@ -106,10 +106,10 @@ package final class SessionAccess {
   /// Reads the latest committed policy.
   package func read() throws -> AccessPolicy {
     let start = node.host.now
-    if ServiceTable(AccessPolicy.tableName, node) == nil { try node.perform(.refreshDirectory) }
+    if ServiceTable(AccessPolicy.tableName, node) == nil { try node.refreshDirectory() }
     var policy = AccessPolicy()
     if let table = ServiceTable(AccessPolicy.tableName, node) {
-      let row = try node.perform(.getLatest([table.key(AccessPolicy.versionKey)])).rows[0]
+      let row = try node.latestRow(table.key(AccessPolicy.versionKey))?.row
       policy = node.engine.policies.latest
       if policy.isProvisional || row.map({ Array(KeyValueTable.value(in: $0)) }) != policy.version {
         policy = try load(table, reusing: policy)

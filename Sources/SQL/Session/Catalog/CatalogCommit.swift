@@ -85,7 +85,7 @@ struct CatalogCommit {
         try storage.lock([key], Self.lock)[0]
       }
     // The lock prevents new leases.
-    try storage.execute([.revokeLeases(key)])
+    try storage.revokeLeases(on: key)
     return version
   }
 

@@ -36,6 +36,6 @@ package final class OIDReservation {
   /// Whether this is the last reservation of the allocator with this key.
   package func isLatest(at key: [UInt8], _ node: NodeClient) throws -> Bool {
     guard key == self.key, let version else { return false }
-    return try node.perform(.getLatest([key])).states[0].etag == version
+    return try node.latestRow(key)?.etag == version
   }
 }

@@ -217,7 +217,7 @@ final class StatementDispatcher {
     case .maintenance(let tag, let tables, let analyzes):
       // Old versions are removed automatically, so VACUUM has nothing to do.
       if tag == "VACUUM" { try blocks.requireNoBlock(tag) }
-      try session.node.perform(.refreshDirectory)
+      try session.node.refreshDirectory()
       try withCatalog {
         try analyzes
           ? definitions.analyze(tables, session) : tables.forEach { _ = try session.names().relation($0.table) }
@@ -305,7 +305,7 @@ final class StatementDispatcher {
     try session.access.authorize(plan, of: statement)
     let transaction = session.transaction
     if plan.readsSystemTables, !transaction.hasDirectoryOfSnapshot {
-      try session.node.perform(.refreshDirectory)
+      try session.node.refreshDirectory()
       transaction.hasDirectoryOfSnapshot = transaction.storage.isolation != .readCommitted
     }
     if plan.leafRoutes != nil { plan = statement.narrow(plan, for: parameters, session.statement) }

@@ -85,10 +85,15 @@ package final class NodeClient: StorageSession {
     if let directory = host.local?.takeNewDirectory() { engine.note(directory) }
   }
 
+  /// Makes `directory` show every change that has been committed.
+  package func refreshDirectory() throws {
+    if local?.hasLatestDirectory() == true { updateDirectory() } else { try perform(.refreshDirectory) }
+  }
+
   /// Whether the cluster has been finalized at `version` or later, so that its formats may be written.
   package func isFinalized(at version: ClusterVersion) throws -> Bool {
     // The cluster may have been finalized since the last request.
-    if directory.clusterVersion < version { try perform(.refreshDirectory) }
+    if directory.clusterVersion < version { try refreshDirectory() }
     return directory.clusterVersion >= version
   }
 
@@ -152,6 +157,20 @@ package final class NodeClient: StorageSession {
     let reply = send(SessionRequest(.autonomous, [call]))
     if let failure = reply.failure { throw error(for: failure) }
     return reply.results[0]
+  }
+
+  /// Reads the latest version of a row outside any transaction. Returns nil if there is none.
+  func latestRow(_ key: [UInt8]) throws -> (row: [UInt8], etag: Timestamp)? {
+    if let local {
+      switch key.withBytes(local.committedRow) {
+      case .found(let row, let etag): return ([UInt8](copying: row), etag)
+      case .missing: return nil
+      case .declined: break
+      }
+    }
+    let state = try perform(.getLatest([key])).states[0]
+    guard let row = state.row, let etag = state.etag else { return nil }
+    return (row, etag)
   }
 
   /// Executes an operation of the node's API. The reply may have a problem.
@@ -251,7 +270,7 @@ package final class NodeClient: StorageSession {
 
   /// Refreshes the directory, and creates the catalog of the default database if nothing has needed it yet.
   package func requireCatalog(of database: DatabaseDescriptor) throws {
-    try perform(.refreshDirectory)
+    try refreshDirectory()
     if database == .standard, CatalogTable(database, in: directory) == nil { try createCatalog(of: database) }
   }
 

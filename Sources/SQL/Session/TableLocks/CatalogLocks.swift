@@ -96,7 +96,7 @@ final class CatalogLocks {
         guard let row = rows[index], case .table(let current) = try catalog.decode(row, of: oid) else { return nil }
         return current
       }
-      if !tables.isEmpty { try node.perform(.refreshDirectory) }
+      if !tables.isEmpty { try node.refreshDirectory() }
       guard hasTables else { return tables }
       let current = tables.compactMap { node.directory.schemaKeyTable(named: $0.storage) }
       if current.allSatisfy(detached.contains) {

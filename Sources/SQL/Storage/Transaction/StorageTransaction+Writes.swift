@@ -150,6 +150,11 @@ extension StorageTransaction {
     try execute([.lockSchemaKey(table, lock)])
   }
 
+  /// See `SessionCall.revokeLeases`.
+  package func revokeLeases(on key: [UInt8]) throws {
+    if !applyDirectly(.revokeLeases(key)) { try execute([.revokeLeases(key)]) }
+  }
+
   /// See `SessionCall.passFence`.
   package func passFence(of table: TableID) {
     // A postponed lock may have yet to begin the transaction.

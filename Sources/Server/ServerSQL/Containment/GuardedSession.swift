@@ -33,6 +33,10 @@ final class GuardedSession: LocalSession {
     CriticalSection.run { node.takeNewDirectory() }
   }
 
+  func hasLatestDirectory() -> Bool {
+    CriticalSection.run { node.hasLatestDirectory() }
+  }
+
   func execute(_ operation: SequenceOperation, onCounter key: [UInt8]) -> SequenceValues? {
     CriticalSection.run { node.execute(operation, onCounter: key) }
   }

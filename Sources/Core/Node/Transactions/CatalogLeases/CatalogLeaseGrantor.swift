@@ -103,6 +103,9 @@ final class CatalogLeaseGrantor {
     return catalog
   }
 
+  /// Whether any lane may have a lease on a catalog, from this leader or from an earlier one.
+  func hasLeases(on table: TableID, in replica: Replica) -> Bool { hasLeases(grants(on: table, in: replica)) }
+
   private func hasLeases(_ catalog: CatalogGrants) -> Bool {
     #if PLANTED_BUGS
       if PlantedBug.catalogLeaseForgotten.isPlanted { return !catalog.grants.isEmpty }
@@ -193,7 +196,7 @@ final class CatalogLeaseGrantor {
     #endif
     for row in rows where Self.isVersion(row.key) {
       guard lane.catalog.isFenced else { return .notStandby }
-      if hasLeases(grants(on: StateKey.table(of: row.key), in: replica)) { return .tooEarly }
+      if hasLeases(on: StateKey.table(of: row.key), in: replica) { return .tooEarly }
     }
     return .admitted
   }

@@ -186,6 +186,12 @@ final class TransactionParticipant {
     return locks.acquire(row, mode, for: id, generation: generation)
   }
 
+  /// Whether `ShardRequest.Action.revokeLeases` would succeed without revoking anything.
+  func isLockedWithoutLeases(_ key: [UInt8], by id: TransactionID, in replica: Replica) -> Bool {
+    held(by: id, in: replica).firstLost(among: [(key: key, mode: LockMode.share)]) == nil
+      && !leases.hasLeases(on: StateKey.table(of: key), in: replica)
+  }
+
   /// Continues the lock requests whose earlier writes are applied. Called at the end of each turn in which the shard was
   /// active.
   func passBarriers(_ replica: Replica) {
