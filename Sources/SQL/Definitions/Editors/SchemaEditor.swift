@@ -26,7 +26,7 @@ struct SchemaEditor {
   var admitsActiveQueries = false
   /// The parameters in WITH of the table that is being created. Its sharding is needed before it gets storage.
   var tableParameters: [Syntax.StorageParameter] = []
-  /// See `Syntax.Definition.hasShortSteps`. Such a change also takes no snapshot after a lock, until it reads rows.
+  /// See `Syntax.Definition.hasShortSteps`. Such a change also takes no snapshot until it reads rows.
   private let hasShortSteps: Bool
   /// Set within `batchingStorage`.
   private(set) var storageBatch: StorageBatch?
@@ -68,7 +68,7 @@ struct SchemaEditor {
   func begin(_ command: String) throws {
     try transaction.checkWritable(command)
     try node.requireCatalog(of: transaction.database)
-    try transaction.confirmCatalog()
+    try confirmCatalog()
   }
 
   /// Like `begin`, for a new table. Returns the editor for the statement.
@@ -77,7 +77,7 @@ struct SchemaEditor {
     try node.requireCatalog(of: transaction.database)
     var editor = self
     editor.creationLocks = try CreationLocks(transaction)
-    if let locks = editor.creationLocks { try locks.confirmCatalog() } else { try transaction.confirmCatalog() }
+    if let locks = editor.creationLocks { try locks.confirmCatalog() } else { try confirmCatalog() }
     return editor
   }
 
@@ -201,19 +201,29 @@ struct SchemaEditor {
   }
 
   /// Updates `names` with the transaction's own changes, and at read committed with those of others.
+  ///
+  /// It may leave the new snapshot to the next read of rows, which `confirmCatalogAtSnapshot` then has to precede.
   func refresh() throws {
-    try transaction.renewSnapshot()
-    try transaction.confirmCatalog()
-  }
-
-  /// Like `refresh`, but it may leave the new snapshot to the next read of rows, which `confirmCatalogAtSnapshot` then has to precede.
-  /// Comparing the latest version usually takes no request.
-  func refreshNames() throws {
-    let storage = transaction.storage
-    guard hasShortSteps, storage.isolation == .readCommitted, storage.outer == nil else { return try refresh() }
     node.updateDirectory()
     try transaction.renewSnapshot()
-    if let creationLocks { try creationLocks.confirmCatalog() } else { try transaction.confirmLatestCatalog() }
+    try confirmCatalog()
+  }
+
+  /// Like `refresh`, but it relies on the version that `CreationLocks` has read with its locks.
+  func refreshNames() throws {
+    guard let creationLocks, postponesSnapshot else { return try refresh() }
+    node.updateDirectory()
+    try transaction.renewSnapshot()
+    try creationLocks.confirmCatalog()
+  }
+
+  private var postponesSnapshot: Bool {
+    hasShortSteps && transaction.storage.isolation == .readCommitted && transaction.storage.outer == nil
+  }
+
+  /// Comparing the latest version usually takes no request.
+  private func confirmCatalog() throws {
+    if postponesSnapshot { try transaction.confirmLatestCatalog() } else { try transaction.confirmCatalog() }
   }
 
   /// The right to a relation that a schema change requires.

@@ -48,6 +48,8 @@ extension StorageTransaction {
   package func beginTentativeLocks() throws {
     try checkPreconditions()
     try awaitLocks()
+    // A deferred savepoint would make the locks a request.
+    if beginTimestamp == nil, let local = localForShortCall() { _ = beginDirectLocks(local) }
     if boundaries.areUnsent { sendBoundaries() }
     applyOrDefer(.savepoint(Self.tentativeSavepoint))
   }
