@@ -42,7 +42,7 @@ package struct Definitions: DefinitionCommands {
   }
 
   package func analyze(_ targets: [Syntax.MaintenanceTarget], _ session: SessionState) throws {
-    try TableAnalyzer(SchemaEditor(session)).analyze(targets)
+    try TableAnalyzer(SchemaEditor(session, hasShortSteps: true)).analyze(targets)
   }
 
   package func lock(_ tables: [Syntax.Name], mode: TableLockMode, waits: Bool, _ session: SessionState) throws {

@@ -46,7 +46,33 @@ extension Syntax.Definition {
     case .createTable, .alterTable, .truncate, .createSequence, .alterSequence, .comment: true
     case .createIndex: !isConcurrent
     case .drop(let kind, _, _, let cascades, _): (kind == .table || kind == .index) && !cascades
+    case .trigger, .routine(.create), .view(.create): true
+    case .createEnum(_, let labels): labels.count <= Syntax.laneListLengthMax
     default: false
     }
   }
+}
+
+extension Syntax.AccessChange {
+  /// See `Syntax.Definition.hasShortSteps`.
+  package var hasShortSteps: Bool { if case .grant(let grant) = self { grant.hasShortSteps } else { false } }
+}
+
+extension Syntax.Grant {
+  /// See `Syntax.Definition.hasShortSteps`.
+  package var hasShortSteps: Bool {
+    let objectCount: Int
+    switch target {
+    case .relations(let names, _), .types(let names, _): objectCount = names.count
+    case .routines(let names): objectCount = names.count
+    case .schemas(let names): objectCount = names.count
+    case .contents, .allRoutines, .databases, .defaults: return false
+    }
+    return objectCount * grantees.count * (1 + columns.count) <= Syntax.laneListLengthMax
+  }
+}
+
+extension Syntax {
+  /// The longest list of labels, privileges or tables that a statement handles on the lane.
+  package static var laneListLengthMax: Int { 64 }
 }

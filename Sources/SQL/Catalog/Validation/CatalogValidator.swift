@@ -42,7 +42,10 @@ package struct CatalogValidator {
   }
 
   /// Whether validating an object takes bounded work. A partition is compared with the bounds of all others.
-  package func isCheap(_ oid: OID) -> Bool { catalog.isSmall(.object(oid)) && catalog.table(oid)?.partitionOf == nil }
+  package func isCheap(_ oid: OID) -> Bool {
+    guard catalog.isSmall(.object(oid)) else { return false }
+    return catalog.table(oid)?.partitionOf.map { catalog.isCheapToChange(.object($0.parent)) } ?? true
+  }
 
   private func problems(ofMissing oid: OID) -> [CatalogProblem] {
     guard oid < TableDescriptor.firstImplicitOID, catalog.statistics(of: oid) != nil else { return [] }

@@ -195,8 +195,16 @@ package final class StoredCatalog: Sendable {
   /// Whether changing an entry takes bounded work: it is new or small, and concerns few other objects.
   package func isCheapToChange(_ key: CatalogKey) -> Bool {
     guard case .object(let oid) = key, let object = index[oid] else { return true }
-    return (object.table?.isPartitioned == false || object.sequence != nil) && isSmall(key)
-      && !index.hasMembers(.users(ofType: oid)) && !index.hasMembers(.dependents(of: oid), atLeast: 256)
+    guard object.table != nil || object.sequence != nil || object.routine != nil, isSmall(key) else { return false }
+    return !index.hasMembers(.users(ofType: oid)) && !index.hasMembers(.dependents(of: oid), atLeast: 256)
+      && (object.table?.isPartitioned != true || hasFewSmallPartitions(oid))
+  }
+
+  private func hasFewSmallPartitions(_ oid: OID) -> Bool {
+    guard !index.hasMembers(.partitions(of: oid), atLeast: 64) else { return false }
+    let partitions = index.members(of: .partitions(of: oid))
+    return partitions.allSatisfy { $0.table?.isPartitioned == false }
+      && partitions.reduce(0) { $0 + ($1.row?.byteCount ?? 0) } <= 1 << 20
   }
 
   /// Whether an entry can be encoded in about a millisecond.

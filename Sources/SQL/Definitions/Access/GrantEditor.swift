@@ -9,6 +9,10 @@ struct GrantEditor {
   private let session: SessionState
   private var names: NameResolver { session.cachedNames }
 
+  /// The work of changing and encoding an access list, and of each item in it (`WorkCounter`).
+  private static let objectWork = 256
+  private static let itemWork = 64
+
   init(_ session: SessionState) { self.session = session }
 
   func run(_ grant: Syntax.Grant) throws {
@@ -23,6 +27,9 @@ struct GrantEditor {
       throw SQLError(.invalidGrantOperation, "grant options can only be granted to roles")
     }
     for (oid, object) in objects {
+      let listLength = editor.policy.list(of: object).items.count
+      if listLength > Syntax.laneListLengthMax { session.leaveLane() }
+      session.node.charge(work: Self.objectWork + Self.itemWork * listLength)
       let parts = try parts(of: grant, on: object, oid: oid)
       var items: [AccessList.Item] = parts.flatMap { self.items(grant, $0, on: object, grantees, editor, warns: true) }
       // Revoking a privilege on a table also revokes it on each column.
@@ -108,7 +115,8 @@ struct GrantEditor {
   private func lockObjects(of grant: Syntax.Grant) throws -> [(oid: OID?, object: Securable)] {
     let found = try resolve(grant.target)
     let changed = try grantableObjects(among: found, grant)
-    try SchemaEditor(session).lock(changed.map { .object($0) }, SessionLock(.accessShare))
+    let editor = SchemaEditor(session, hasShortSteps: grant.hasShortSteps)
+    try editor.lock(changed.map { .object($0) }, SessionLock(.accessShare))
     let current = try resolve(grant.target)
     guard current.map(\.oid) == found.map(\.oid), try grantableObjects(among: current, grant) == changed else {
       throw SQLError.droppedConcurrently
@@ -285,7 +293,7 @@ struct GrantEditor {
 extension Syntax.AccessChange {
   /// Runs the statement within the session's transaction.
   func run(_ session: SessionState) throws {
-    try SchemaEditor(session).begin(tag)
+    try SchemaEditor(session, hasShortSteps: hasShortSteps).begin(tag)
     func names(_ roles: [Syntax.RoleName]) -> [String] { roles.map { $0.name(in: session.identity) } }
     switch self {
     case .createRole(let name, let canLogIn, let options):

@@ -36,7 +36,7 @@ struct SchemaEditor {
   /// The OIDs that one autonomous transaction reserves. The number doubles while no other session takes any.
   private static let oidsPerReservation = 16...256
   /// The limits of a step on the lane: the rows that it locks, and the size of the access policy, which a change copies.
-  private static let laneKeysMax = 16
+  private static let laneKeysMax = 64
   private static let lanePolicyBytesMax = 1 << 20
   /// The work that is counted for a lock or a write, and for whatever the editor does until the next one (`WorkCounter`).
   private static let stepWork = 384

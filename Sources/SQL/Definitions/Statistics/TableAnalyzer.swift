@@ -36,7 +36,9 @@ struct TableAnalyzer {
   }
 
   private func withPartitions(_ relation: Relation) -> [Relation] {
-    [relation] + editor.names.catalog.stored.descendants(of: relation.identity.oid).map(Relation.table)
+    let stored = editor.names.catalog.stored
+    if !stored.isCheapToChange(.object(relation.identity.oid)) { editor.node.leaveLane() }
+    return [relation] + stored.descendants(of: relation.identity.oid).map(Relation.table)
   }
 
   /// Throws 42P01, or 42703 or 42701 for the list of columns.
@@ -55,6 +57,7 @@ struct TableAnalyzer {
   /// Unless it `waits`, throws 55P03 if another transaction has written the table's statistics. Waiting would make that
   /// transaction deadlock if it then changed the table. Such an automatic refresh also takes only the weakest lock on the table.
   func analyze(_ oid: OID, waits: Bool = true) throws {
+    try editor.transaction.confirmCatalogAtSnapshot()
     guard let table = try editor.statement.names().catalog.table(oid) else { return }
     let statistics = try statistics(of: table)
     try editor.lock([.object(oid)], SessionLock(waits ? .shareUpdateExclusive : .accessShare))

@@ -30,6 +30,9 @@ struct TableSample {
   private static let rowsMax = 10_000
   private static let valuesMax = 160_000
   private static let batchRows = 200
+  /// Decoding and sorting the sample is not counted, so only a small one stays on the lane.
+  private static let laneValuesMax = 512
+  private static let laneBytesMax = 32 << 10
 
   init(of table: TableDescriptor, _ editor: SchemaEditor) throws {
     self.editor = editor
@@ -52,8 +55,13 @@ struct TableSample {
     let rowBytes = 128 * width
     var reservoir: [StoredRow?] = []
     var random = SeededRandom(seed: editor.node.host.random())
+    var tableBytes = 0
     for leaf in leaves.indices {
       try editor.transaction.storage.scanBlocks(leaves[leaf].layout.wholeRange, .never) { block in
+        tableBytes += block.byteCount
+        if (tableRows + block.count) * width > Self.laneValuesMax || tableBytes > Self.laneBytesMax {
+          editor.node.leaveLane()
+        }
         for index in 0..<block.count {
           tableRows += 1
           let place = tableRows <= size ? tableRows - 1 : Int(random.next() % UInt64(tableRows))

@@ -509,6 +509,8 @@ extension Syntax.Statement {
     switch self {
     case .call, .anonymousBlock: true
     case .definition(let definition): definition.hasShortSteps
+    case .access(let change): change.hasShortSteps
+    case .maintenance(_, let tables, _): (1...Syntax.laneListLengthMax).contains(tables.count)
     case .set, .show, .prepare, .execute, .deallocate(.some), .notification, .unsupported: true
     default: false
     }
