@@ -91,13 +91,16 @@ extension SystemTable {
     var row: Row = [
       "oid": .integer(oid), "relname": .text(name), "relnamespace": .integer(schema),
       "relowner": SystemView.roleOID(try view.owner(of: relation)),
-      "relacl": try relation.kind == .index ? .null : view.accessList(of: view.access.securable(relation)),
       "relfilenode": .integer(relation.storageID ?? oid),
       "reltuples": .float(Double(Float(view.catalog.stored.statistics(of: oid)?.rows ?? -1))),
       "relpersistence": .text(oid.isTemporary ? "t" : "p"), "relnatts": .integer(relation.columns.count),
       "relispopulated": .bool(true),
       "relreplident": .text("n"),
     ]
+    // The rows of system tables are made once, for all queries.
+    let isBuiltIn = if case .system = relation { true } else { false }
+    let listsAccess = relation.kind != .index && (isBuiltIn || view.wantedColumns.contains("relacl"))
+    row["relacl"] = try listsAccess ? view.accessList(of: view.access.securable(relation)) : .null
     if relation.kind != .index, relation.kind != .sequence { row["reltype"] = .integer(RowTypeOID.of(oid) ?? 0) }
     switch relation {
     case .table(let table):
