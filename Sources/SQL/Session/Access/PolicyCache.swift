@@ -21,6 +21,12 @@ final class PolicyCache: Sendable {
     }
   }
 
+  /// Continues with a policy that a transaction has committed, if that has replaced the cached version. The lease stays valid,
+  /// because the new policy was current later than the old one.
+  func advance(from version: [UInt8]?, to policy: AccessPolicy) {
+    state.withLock { if $0.policy.version == version, !$0.policy.isProvisional { $0.policy = policy } }
+  }
+
   /// `start` is the time before the read began.
   func publish(_ policy: AccessPolicy, readSince start: Instant) {
     let end = start + AccessPolicy.lease

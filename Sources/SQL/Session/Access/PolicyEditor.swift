@@ -17,6 +17,8 @@ struct PolicyChange {
   var isRestrictive = false
   /// The accounts whose limits the commit checks again if the policy has changed meanwhile.
   fileprivate var grownAccounts: [PolicyUsage.Account] = []
+  /// Set before the commit: the version that it replaces, and the policy that it stores.
+  var versions: (replaced: [UInt8]?, written: AccessPolicy)?
 
   var changesReplicas: Bool {
     keys.contains { base.entries[$0]?.entry.database?.replicas != edited?.entries[$0]?.entry.database?.replicas }
@@ -33,20 +35,26 @@ struct PolicyChange {
   }
 
   /// Called before the commit. Throws 40001 if another transaction has changed an entry that this one has written or relied on.
-  func write(_ access: SessionAccess, _ transaction: SQLTransaction) throws {
-    guard let edited, !keys.isEmpty else { return }
+  /// Returns the value for `versions`.
+  func write(_ access: SessionAccess, _ transaction: SQLTransaction) throws -> (
+    replaced: [UInt8]?, written: AccessPolicy
+  )? {
+    guard let edited, !keys.isEmpty else { return nil }
     let table = try ServiceTable(creating: AccessPolicy.tableName, transaction.node)
     let storage = transaction.storage
     storage.beginStatement()
-    if try table.lock([AccessPolicy.versionKey], in: storage)[0] != base.version {
+    var written = edited
+    let replaced = try table.lock([AccessPolicy.versionKey], in: storage)[0]
+    if replaced != base.version {
+      transaction.node.leaveLane()
       let latest = try access.read()
       guard !conflicts(with: latest) else {
         throw SQLError(
           .serializationFailure, "could not serialize access due to a concurrent change of roles or privileges")
       }
-      let usage = applied(to: latest).usage
+      written = applied(to: latest)
       for account in grownAccounts {
-        try usage.checkGrowth(
+        try written.usage.checkGrowth(
           of: account, since: latest.usage, limit: transaction.node.engine.catalogBudget.policyBytesMax)
       }
     }
@@ -56,6 +64,17 @@ struct PolicyChange {
       try table.write(Array(rows[start...].prefix(Batch.sizeMax)), in: storage)
     }
     try table.write([(AccessPolicy.versionKey, version)], in: storage)
+    written.version = version
+    return (replaced, written)
+  }
+
+  /// Called after the commit. It saves the lane reading the whole policy again.
+  func publishCommitted(_ transaction: SQLTransaction) {
+    // Without a timestamp, the transaction is part of another one, or has only repeated an idempotent write.
+    guard let versions, transaction.storage.commitTimestamp != nil, !versions.written.isProvisional,
+      transaction.node.directory.table(named: StorageName.restoreMarker) == nil
+    else { return }
+    transaction.node.engine.policies.advance(from: versions.replaced, to: versions.written)
   }
 
   /// Every change relies on the roles that exist. Dropping a role also relies on all access lists and tokens.

@@ -73,7 +73,10 @@ package struct DefinitionWriter {
       for database in changes.expiry.databases { try ExpiryRegistry.add(database, in: transaction) }
     }
     if changes.policy.isRestrictive { try FreedNames(transaction).record(changes.sealedStorage) }
-    if transaction.changesPolicy { try changes.policy.write(transaction.session.access, transaction) }
+    if transaction.changesPolicy {
+      let versions = try changes.policy.write(transaction.session.access, transaction)
+      changes.policy.versions = versions
+    }
     if definitions.isChanged {
       changes.writes.versions = try CatalogCommit(transaction.catalogTable(), in: transaction).writeVersion(
         changing: changes.writes.keys, growth: changes.writes.growth)
@@ -95,6 +98,7 @@ package struct DefinitionWriter {
 
   /// Does what remains of the changes once they have committed. Throws 40003.
   func completeCommit() throws {
+    changes.policy.publishCommitted(transaction)
     if changes.policy.changesReplicas, !ReplicaRulePublisher(node, transaction.session.access).publish() {
       node.host.requestSweep()
     }
