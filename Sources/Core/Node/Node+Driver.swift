@@ -176,6 +176,14 @@ extension Node {
 
   /// Whether this lane has applied its own admission to the cluster, and so has a catalog that can serve clients.
   package var isMember: Bool { lane.system.raft.appliedConfiguration.configuration.contains(lane.settings.me) }
+  /// Whether this lane knows of no other node, not even a removed one. After a quorum recovery, it may have lost that knowledge.
+  package var isOnlyNode: Bool {
+    let host = lane.settings.me.node.host
+    return isMember && Generation(of: lane.system.raft.term) == .zero
+      && lane.system.raft.configuration.members.allSatisfy { $0.node.host == host }
+      && lane.catalog.nodes.allSatisfy { $0.node.host == host }
+      && peerSet.nodeDirectory.addresses.allSatisfy { $0.node.host == host }
+  }
   /// This lane's part of the body of `GET /v1/transactions`.
   package var transactionListJSON: [UInt8] { transactions.monitor.listJSON }
   package var leader: NodeID? { lane.system.leader }

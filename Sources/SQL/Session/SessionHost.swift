@@ -44,6 +44,8 @@ package protocol SessionHost: AnyObject {
   var local: (any LocalSession)? { get }
   /// How the session reads blocks of rows while it is not on the lane. With nil, it sends requests.
   var lane: (any SessionLane)? { get }
+  /// Whether the cluster has never had another node, as of the lane's catalog. All engines of the node must then share a `PolicyEpoch`.
+  var isOnlyNode: Bool { get }
   var now: Instant { get }
   /// Microseconds since 1970.
   var wallTime: Int64 { get }
@@ -64,6 +66,7 @@ extension SessionHost {
   package func count(shortCalls: Int) {}
   package func beginVisit() -> Bool { false }
   package func endVisit() {}
+  package var isOnlyNode: Bool { false }
   package var isGuest: Bool { false }
   package var isAwayFromStorage: Bool { false }
   package func returnHome() {}

@@ -7,7 +7,8 @@
 // # Invariant
 //
 // A decision uses a policy that was current less than `AccessPolicy.lease` ago. A transaction that takes a right away waits
-// for longer than that between its commit and its acknowledgement. A denial is always confirmed with the latest policy.
+// for longer than that between its commit and its acknowledgement, or ends the leases through `PolicyEpoch` if the cluster has
+// no other node. A denial is always confirmed with the latest policy.
 
 import FSEncoding
 import FSPrimitives

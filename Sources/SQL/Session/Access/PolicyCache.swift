@@ -4,21 +4,33 @@ import FSSQLTypes
 
 /// The most recent policy that the sessions of a node have read.
 final class PolicyCache: Sendable {
-  private let state = SessionMutex<(policy: AccessPolicy, expiresAt: Instant?)>((AccessPolicy(), nil))
+  /// The state of the node before a read began.
+  struct ReadStart {
+    fileprivate let time: Instant
+    fileprivate let epoch: UInt64
+  }
+
+  private struct State {
+    var policy = AccessPolicy()
+    var expiresAt = Instant.zero
+    var epoch: UInt64 = 0
+  }
+
+  let epoch: PolicyEpoch
+  private let state = SessionMutex(State())
+
+  init(epoch: PolicyEpoch) { self.epoch = epoch }
 
   var latest: AccessPolicy { state.withLock { $0.policy } }
 
   /// Returns nil if the lease has expired.
   func policy(at now: Instant) -> AccessPolicy? {
-    state.withLock { state in state.expiresAt.flatMap { now < $0 ? state.policy : nil } }
+    state.withLock { state in now < state.expiresAt && state.epoch == epoch.current ? state.policy : nil }
   }
 
   /// Whether `policy(at:)` would return this version.
   func hasLease(onVersion version: [UInt8]?, at now: Instant) -> Bool {
-    state.withLock { state in
-      guard let expiresAt = state.expiresAt, now < expiresAt else { return false }
-      return state.policy.version == version
-    }
+    state.withLock { state in now < state.expiresAt && state.epoch == epoch.current && state.policy.version == version }
   }
 
   /// Continues with a policy that a transaction has committed, if that has replaced the cached version. The lease stays valid,
@@ -27,9 +39,13 @@ final class PolicyCache: Sendable {
     state.withLock { if $0.policy.version == version, !$0.policy.isProvisional { $0.policy = policy } }
   }
 
-  /// `start` is the time before the read began.
-  func publish(_ policy: AccessPolicy, readSince start: Instant) {
-    let end = start + AccessPolicy.lease
-    state.withLock { if end >= $0.expiresAt ?? end { $0 = (policy, end) } }
+  func beginRead(at now: Instant) -> ReadStart { ReadStart(time: now, epoch: epoch.current) }
+
+  func publish(_ policy: AccessPolicy, readSince start: ReadStart) {
+    let end = start.time + AccessPolicy.lease
+    state.withLock { state in
+      guard (start.epoch, end) >= (state.epoch, state.expiresAt) else { return }
+      state = State(policy: policy, expiresAt: end, epoch: start.epoch)
+    }
   }
 }

@@ -86,13 +86,26 @@ struct PolicyChange {
     }
   }
 
-  /// Called after the commit. Returns once no node can use the earlier policy.
+  /// The administrator takes no lease in a lane that has yet to learn of the policy's table, so only waiting covers these changes.
+  private var concernsAdministrator: Bool {
+    guard let edited, !edited.isAuditing else { return true }
+    return keys.contains { key in
+      let entry = (edited.entries[key] ?? base.entries[key])?.entry
+      return entry?.defaults != nil || entry?.database != nil
+    }
+  }
+
+  /// Called after the commit of a restrictive change. Returns once no node can use the earlier policy.
   func awaitLeases(_ node: NodeClient) {
     #if PLANTED_BUGS
       if PlantedBug.revocationNotAwaited.isPlanted { return }
     #endif
     let end = node.host.now + AccessPolicy.revocationWait
-    while isRestrictive, node.host.now < end, node.host.interruption != .terminated {
+    // A node that joins after this refresh reads the policy after the commit.
+    if !concernsAdministrator, node.host.isOnlyNode, (try? node.refreshDirectory()) != nil, node.host.isOnlyNode {
+      return node.engine.policies.epoch.advance()
+    }
+    while node.host.now < end, node.host.interruption != .terminated {
       node.host.clearCancellation()
       node.host.sleep(end - node.host.now)
     }

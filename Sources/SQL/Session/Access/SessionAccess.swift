@@ -105,7 +105,7 @@ package final class SessionAccess {
 
   /// Reads the latest committed policy.
   package func read() throws -> AccessPolicy {
-    let start = node.host.now
+    let start = node.engine.policies.beginRead(at: node.host.now)
     if ServiceTable(AccessPolicy.tableName, node) == nil { try node.refreshDirectory() }
     var policy = AccessPolicy()
     if let table = ServiceTable(AccessPolicy.tableName, node) {

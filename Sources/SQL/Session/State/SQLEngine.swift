@@ -78,7 +78,7 @@ package final class SQLEngine: Sendable {
   let catalogs: LaneCatalogs
   package let staleStatistics: StaleStatistics
   package let sweeps = SweepQueue()
-  let policies = PolicyCache()
+  let policies: PolicyCache
   let listeners = ListenerTable()
   let audit: AuditSink
   package let monitor: StatementMonitor
@@ -105,8 +105,9 @@ package final class SQLEngine: Sendable {
     autoAnalyze: Bool = true, largeValues: LargeValueSettings = LargeValueSettings(),
     loads: LoadSettings = LoadSettings(), subscriptions: (any SubscriptionCommands)? = nil,
     extensionDirectory: String? = nil, codeCache: CodeCache? = nil, staleCatalogFaults: StaleCatalogFaults? = nil,
-    validatesStrictly: Bool = false
+    validatesStrictly: Bool = false, policyEpoch: PolicyEpoch = PolicyEpoch()
   ) {
+    policies = PolicyCache(epoch: policyEpoch)
     self.validatesStrictly = validatesStrictly
     self.staleCatalogFaults = staleCatalogFaults
     self.extensionDirectory = extensionDirectory.map(ExtensionDirectory.init)

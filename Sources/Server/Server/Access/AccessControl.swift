@@ -48,7 +48,7 @@ package final class AccessControl {
 
   init(node: Node, tasks: any AccessTasks, group: LaneGroup, clock: TurnClock, log: ThrottledLog) {
     self.node = node
-    lease = PolicyLease(node: node, tasks: tasks, clock: clock)
+    lease = PolicyLease(node: node, tasks: tasks, epoch: group.sql.policyEpoch, clock: clock)
     passwords = Passwords(tasks: tasks, logins: group.logins, lease: lease, clock: clock, log: log)
     auditor = Auditor(queue: group.auditQueue, tasks: tasks, node: "\(node.settings.me.node.host)")
     let retrySoon: () -> Void = { [unowned self] in nextRetry = .zero }

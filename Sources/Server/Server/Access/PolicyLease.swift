@@ -8,6 +8,7 @@ import FSSchema
 package final class PolicyLease {
   private let node: Node
   private let tasks: any AccessTasks
+  private let epoch: PolicyEpoch
   private let clock: TurnClock
   package private(set) var policy = AccessPolicy()
   /// Increases whenever `policy` changes.
@@ -18,6 +19,8 @@ package final class PolicyLease {
   private(set) var isAuditing = false
   /// When the last successful read began. Nil before the first.
   private(set) var readAt: Instant?
+  /// The value of `epoch` at that time.
+  private var readEpoch: UInt64 = 0
   /// Until then, `isValid` has nothing to do.
   private var renewsAt = Instant.zero
   private var failedAt: Instant?
@@ -35,19 +38,23 @@ package final class PolicyLease {
   private static let retryInterval = Nanoseconds.milliseconds(100)
   private static let principalsMax = 10_000
 
-  init(node: Node, tasks: any AccessTasks, clock: TurnClock) {
+  init(node: Node, tasks: any AccessTasks, epoch: PolicyEpoch, clock: TurnClock) {
     self.node = node
     self.tasks = tasks
+    self.epoch = epoch
     self.clock = clock
     publishRoles()
   }
 
   /// Returns whether the lease is valid, and renews it if that is due.
-  @inline(__always) package func isValid(at now: Instant) -> Bool { now < renewsAt || renew(at: now) }
+  @inline(__always) package func isValid(at now: Instant) -> Bool {
+    now < renewsAt && readEpoch == epoch.current || renew(at: now)
+  }
 
   @inline(never) private func renew(at now: Instant) -> Bool {
     read(at: now)
-    return readAt.map { now < $0 + AccessPolicy.lease } ?? false
+    guard let readAt, readEpoch == epoch.current else { return false }
+    return now < readAt + AccessPolicy.lease
   }
 
   /// Whether a read has just failed.
@@ -74,10 +81,14 @@ package final class PolicyLease {
 
   private func read(at now: Instant) {
     guard !isReading, failedAt.map({ now >= $0 + Self.retryInterval }) ?? true else { return }
+    let startEpoch = epoch.current
     isReading = tasks.readPolicy(timeout: node.settings.raft.extended(Self.readTime)) { [unowned self] latest in
       isReading = false
       failedAt = latest == nil ? clock.now : nil
-      if let latest { adopt(latest, readAt: now) }
+      if let latest {
+        readEpoch = startEpoch
+        adopt(latest, readAt: now)
+      }
       finished()
     }
     if !isReading { failedAt = now }

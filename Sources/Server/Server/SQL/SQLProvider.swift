@@ -9,6 +9,7 @@
 import FSNode
 import FSPrimitives
 import FSRing
+import FSSQLCatalog
 import FSSQLTypes
 import Logging
 
@@ -23,6 +24,8 @@ package protocol SQLProvider: AnyObject, Sendable {
   static func isValid(staleCatalog: String) -> Bool
 
   init(_ settings: SQLSettings, auditQueue: AuditQueue)
+
+  var policyEpoch: PolicyEpoch { get }
 
   /// Must run on the lane's thread. `tracing` is nil unless the setting `otlp-endpoint` is given.
   func makeLane(ring: Ring, inbox: Inbox, node: Node, lanes: Lanes, tracing: Tracing?, log: Logger) -> LaneSQL

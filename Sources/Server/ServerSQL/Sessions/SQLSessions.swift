@@ -132,12 +132,14 @@ final class SQLSessions: SessionRunner {
       autoAnalyze: shared.autoAnalyze, largeValues: shared.constants.largeValues, loads: shared.constants.loads,
       subscriptions: subscriptions, extensionDirectory: shared.extensionDirectory,
       codeCache: shared.codeCache, staleCatalogFaults: shared.staleCatalogFaults,
-      validatesStrictly: shared.testSwitches.validatesStrictly)
+      validatesStrictly: shared.testSwitches.validatesStrictly, policyEpoch: shared.policyEpoch)
   }
 
   func makeHandlers(_ parts: SQLHandlerParts) -> any SQLHandlers {
     ClientHandlers(parts, node: node, inbox: inbox, sql: self)
   }
+
+  var isOnlyNode: Bool { node.isOnlyNode }
 
   var count: Int { count(of: .connection) + count(of: .statement) }
 

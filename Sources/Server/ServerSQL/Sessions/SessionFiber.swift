@@ -342,6 +342,7 @@ extension SessionFiber: SessionHost {
 
   func rollBack(_ slot: SessionRequest.Slot) { fiber.on(storage.lane) { node.rollBack(slot) } }
   func requestSweep() { fiber.on(storage.lane) { storage.sessions.sweep() } }
+  var isOnlyNode: Bool { fiber.on(storage.lane) { storage.sessions.isOnlyNode } }
   func pollNotifications() { fiber.on(storage.lane) { storage.sessions.pollNotifications() } }
 
   func sleep(_ duration: Nanoseconds) {

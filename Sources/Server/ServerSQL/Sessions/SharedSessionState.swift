@@ -1,6 +1,7 @@
 import FSNode
 import FSPrimitives
 import FSRing
+import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
@@ -21,6 +22,7 @@ package final class SharedSessionState: SQLProvider {
   let latencies = StatementLatencies()
   let monitor: StatementMonitor
   let moved = MovedSessions()
+  package let policyEpoch = PolicyEpoch()
   let statementBudget: StatementBudget
   let catalogBudget: CatalogBudget
   let traps: TrapLedger
