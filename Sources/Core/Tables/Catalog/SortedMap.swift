@@ -17,16 +17,17 @@
   }
 
   @usableFromInline var root = TreeNode()
-  package private(set) var count = 0
+  @usableFromInline var entryCount = 0
 
   package init() {}
 
-  package var isEmpty: Bool { count == 0 }
+  @inlinable package var count: Int { entryCount }
+  @inlinable package var isEmpty: Bool { count == 0 }
 
   /// Assigning nil removes the key.
   @usableFromInline package subscript(key: Key) -> Value? {
     @inlinable @inline(__always) get { root.value(for: key) }
-    set { if let newValue { set(newValue, for: key) } else { remove(key) } }
+    @inlinable set { if let newValue { set(newValue, for: key) } else { remove(key) } }
   }
 
   @inlinable @inline(__always) package func contains(_ key: Key) -> Bool {
@@ -48,7 +49,9 @@
 
   /// Returns up to `limit` values in the order of their keys, from the first key that is at least `start`, for as long as the keys
   /// satisfy `isWanted`. A nil `start` is the lowest key.
-  package func values(from start: Key?, limit: Int = .max, while isWanted: (Key) -> Bool = { _ in true }) -> [Value] {
+  @inlinable package func values(from start: Key?, limit: Int = .max, while isWanted: (Key) -> Bool = { _ in true })
+    -> [Value]
+  {
     var found: [Value] = []
     _ = root.visit(from: start) { key, value in
       guard found.count < limit, isWanted(key) else { return false }
@@ -58,25 +61,29 @@
     return found
   }
 
-  private mutating func set(_ value: Value, for key: Key) {
-    if root.set(value, for: key) { count += 1 }
+  @inlinable @inline(never) mutating func set(_ value: Value, for key: Key) {
+    if root.set(value, for: key) { entryCount += 1 }
     guard root.isOverfull else { return }
+    splitRoot()
+  }
+
+  @usableFromInline mutating func splitRoot() {
     let (separator, right) = root.split()
     root = TreeNode(keys: [separator], children: [root, right])
   }
 
-  private mutating func remove(_ key: Key) {
+  @inlinable @inline(never) mutating func remove(_ key: Key) {
     guard contains(key) else { return }
     root.remove(key)
-    count -= 1
+    entryCount -= 1
     while root.children.count == 1 { root = root.children[0] }
   }
 }
 
 extension SortedMap.TreeNode {
-  private static var keysMax: Int { 64 }
+  @inlinable static var keysMax: Int { 64 }
 
-  fileprivate var isOverfull: Bool { keys.count > Self.keysMax }
+  @inlinable var isOverfull: Bool { keys.count > Self.keysMax }
   fileprivate var first: Value? { children.isEmpty ? values.first : children[0].first }
   fileprivate var last: Value? { children.isEmpty ? values.last : children[children.count - 1].last }
 
@@ -102,14 +109,14 @@ extension SortedMap.TreeNode {
   }
 
   /// Calls `body` for the entries from `start` on. Returns false as soon as `body` does.
-  fileprivate func visit(from start: Key?, _ body: (Key, Value) -> Bool) -> Bool {
+  @inlinable func visit(from start: Key?, _ body: (Key, Value) -> Bool) -> Bool {
     let low = start.map { position(of: $0) } ?? 0
     if children.isEmpty { return (low..<keys.count).allSatisfy { body(keys[$0], values[$0]) } }
     return (low..<children.count).allSatisfy { children[$0].visit(from: $0 == low ? start : nil, body) }
   }
 
   /// Returns whether the key is new. The caller splits this node if it has become overfull.
-  fileprivate mutating func set(_ value: Value, for key: Key) -> Bool {
+  @inlinable mutating func set(_ value: Value, for key: Key) -> Bool {
     let index = position(of: key)
     guard children.isEmpty else {
       let isNew = children[index].set(value, for: key)
@@ -130,7 +137,7 @@ extension SortedMap.TreeNode {
   }
 
   /// Moves the upper half to a new node. Both halves get new arrays, so that neither keeps unused capacity.
-  fileprivate mutating func split() -> (separator: Key, right: Self) {
+  @usableFromInline mutating func split() -> (separator: Key, right: Self) {
     let half = keys.count / 2
     let separator = keys[half - 1]
     var right = Self(keys: Array(keys[half...]))
@@ -145,7 +152,7 @@ extension SortedMap.TreeNode {
   }
 
   /// Removes a key that exists.
-  fileprivate mutating func remove(_ key: Key) {
+  @inlinable mutating func remove(_ key: Key) {
     let index = position(of: key)
     guard !children.isEmpty else {
       keys.remove(at: index)
