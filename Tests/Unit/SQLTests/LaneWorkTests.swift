@@ -8,6 +8,8 @@ import Testing
   private let node = MemoryNode(spillDirectory: FileManager.default.temporaryDirectory.path)
   /// The server's budget for one slice.
   private static let sliceWork = 8_192
+  /// What `MemoryNode` counts for `leaveLane`.
+  private static let workOfLeaving = 1_000_000
 
   init() {
     node.run([
@@ -39,6 +41,34 @@ import Testing
     "select count(*) from pg_namespace", "create index on t (name)", "declare c cursor with hold for select 1",
   ])
   func aLongOrUnboundedStatementLeaves(statement: String) { #expect(leavesLane(statement)) }
+
+  /// The work of these statements may exceed a slice, because they yield between their steps.
+  @Test(arguments: [
+    "create table n (id serial primary key, name text unique)", "create type mood as enum ('calm', 'angry')",
+    "create function f(a int) returns int language plpgsql as $$ begin return -a; end $$",
+    "create view v as select name from t where id > 3", "grant select on t to public",
+    "create trigger g before update on t for each row execute function touch()",
+    "create table p2 partition of p for values in (2)", "create index on p (k)", "analyze p",
+  ])
+  func aSmallSchemaChangeNeedsNoWorker(statement: String) {
+    let results = node.run([
+      "create function touch() returns trigger language plpgsql as $$ begin return new; end $$",
+      "create table p (k int) partition by list (k)", "create table p1 partition of p for values in (1)",
+      "grant select on p to public", statement,
+    ])
+    #expect(results.allSatisfy { $0.first?.hasPrefix("ERROR") != true }, "\(results)")
+    #expect(node.lastStatementWork < Self.workOfLeaving)
+  }
+
+  @Test(arguments: [
+    "analyze t", "analyze", "grant select on all tables in schema public to public", "create index on p (k)",
+  ])
+  func aLargeSchemaChangeNeedsAWorker(statement: String) {
+    let partitions = (1...64).map { "create table p\($0) partition of p for values in (\($0))" }
+    node.run(["create table p (k int) partition by list (k)"] + partitions)
+    #expect(leavesLane(statement))
+    #expect(node.lastStatementWork >= Self.workOfLeaving)
+  }
 
   @Test func aChangeOfALargeDefinitionLeaves() {
     node.run(["create table wide (\((1...300).map { "c\($0) int" }.joined(separator: ", ")))"])

@@ -65,6 +65,18 @@ import Testing
     for (number, step) in steps.enumerated() { #expect(results[2 * number + 1] == [step.1], "\(step.0)") }
   }
 
+  @Test(arguments: [
+    (true, "revoke select on t from ann", false), (false, "revoke select on t from ann", true),
+    (true, "alter role ann set work_mem = '1MB'", true),
+  ])
+  func onlyASingleNodeEndsItsLeasesWithoutWaiting(isOnlyNode: Bool, statement: String, waits: Bool) {
+    node.isOnlyNode = isOnlyNode
+    node.run(["create role ann; create table t (a int); grant select on t to ann"])
+    let start = node.now
+    #expect(node.run(statement).allSatisfy { !$0.hasPrefix("ERROR") })
+    #expect((node.now > start) == waits)
+  }
+
   @Test func aBuildLocksEverMoreRowsWhileItsLoadsFail() {
     var pace = BackfillPace(loadSizes: 200...800, onlyLocks: false)
     for _ in 0..<3 { pace.noteSuccess(after: .zero) }

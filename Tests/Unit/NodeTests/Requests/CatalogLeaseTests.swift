@@ -45,6 +45,9 @@ import Testing
       return harness.now - start
     }
 
+    /// Returns whether the revocation needs no request.
+    func revokesDirectly() -> Bool { reads.direct(in: changer) { $0.apply(.revokeLeases(key), in: .main) } }
+
     func continueChange(_ calls: [SessionCall]) throws { try reads.run(calls, in: changer) }
     func write(_ version: UInt8) -> SessionCall { .write([(key: key, row: KeyValueTable.row([version]))]) }
   }
@@ -56,6 +59,26 @@ import Testing
     #expect(!world.isLeased(2))
     world.harness.pass(CatalogLeaseGrantor.duration)
     #expect(!world.isLeased(1))
+  }
+
+  @Test func aRevocationIsDirectOnlyUnderTheLockAndWithoutLeases() throws {
+    let world = try World()
+    try world.continueChange([.begin(.readCommitted, user: "ada")])
+    #expect(!world.revokesDirectly())
+    #expect(world.obtainsLease(1))
+    try world.continueChange([.lock([world.key], SessionLock(.update))])
+    #expect(!world.revokesDirectly())
+    try world.continueChange([.revokeLeases(world.key)])
+    #expect(world.revokesDirectly())
+  }
+
+  @Test func onlyTheLeaderOfTheSystemShardKnowsItsDirectoryToBeTheLatest() throws {
+    let world = try World()
+    try world.continueChange([.refreshDirectory])
+    for (position, machine) in world.harness.machines.enumerated() {
+      let isLatest = world.reads.direct(at: position) { $0.hasLatestDirectory() }
+      #expect(isLatest == machine.node.isLeader)
+    }
   }
 
   @Test func aLeaseIsNotUsedForAnOlderSnapshot() throws {

@@ -21,10 +21,13 @@ final class MemoryNode {
   var user = Role.administratorName
   /// The work that the last statement over the wire protocol has counted. Leaving the lane counts as a million units.
   private(set) var lastStatementWork = 0
+  /// Whether sessions take the node for the only one of its cluster.
+  var isOnlyNode = false
   /// If set, sessions behave as if they were on a worker thread of the lane that leads all shards.
   var lane: MemoryLane?
   fileprivate var work = 0
-  fileprivate var now = Instant.zero
+  /// It advances only when a session sleeps.
+  fileprivate(set) var now = Instant.zero
   fileprivate var rows = SortedRows()
   fileprivate(set) var directory: TableDirectory
   fileprivate var lastID: UInt32 = 100
@@ -190,6 +193,7 @@ final class MemoryHost: SessionHost {
   private var transactions: [SessionRequest.Slot: Transaction] = [:]
   var now: Instant { node.now }
   var lane: (any SessionLane)? { node.lane }
+  var isOnlyNode: Bool { node.isOnlyNode }
   /// 2026-01-15 12:00:00 UTC.
   var wallTime: Int64 = 1_768_478_400_000_000
   private var checksLeft: Int
