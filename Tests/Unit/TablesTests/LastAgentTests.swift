@@ -43,13 +43,13 @@ import Testing
   @Test func aShardThatHasAPartDeclines() throws {
     let id = shard.begin()
     try shard.prepare(id, [shard.write("b")], anchor: shard.key("a"))
-    #expect(try commit(id, writing: "a") == .spansShards)
+    #expect(try commit(id, writing: "a") == .commitDeclined(.hasOtherPart))
     shard.audit()
   }
 
   @Test func aCommitBelowThePreparesIsDeclined() throws {
     let id = shard.begin()
-    #expect(try commit(id, writing: "a", preparedAt: shard.now + 100) == .spansShards)
+    #expect(try commit(id, writing: "a", preparedAt: shard.now + 100) == .commitDeclined(.timestampTooLow))
     #expect(try shard.status(id, .abort(shard.key("a"))) == .aborted)
   }
 

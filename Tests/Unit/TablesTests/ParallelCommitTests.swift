@@ -52,7 +52,7 @@ import Testing
 
   @Test func aShardPreparesOnlyOnePart() throws {
     _ = try prepare(part(1))
-    #expect(try shard.send(id, part(2)) == .spansShards)
+    #expect(try shard.send(id, part(2)) == .commitDeclined(.hasOtherPart))
     #expect(try shard.status(id, .preventPrepare(a, part: 2)) == .aborted)
   }
 
@@ -109,7 +109,7 @@ import Testing
     let raise = ShardRequest.Action.raiseSchemaEpoch(key, to: Timestamp(1))
     #expect(try shard.send(changer, raise) == .blocked(by: id, key: key))
     let late = shard.begin()
-    #expect(try shard.send(late, write) == .spansShards)
+    #expect(try shard.send(late, write) == .commitDeclined(.epochRaised))
     try shard.send(id, .resolve(a, committedAt: prepared))
     #expect(try shard.send(changer, raise) == .schemaEpochRaised(spanEnd: []))
   }

@@ -287,7 +287,7 @@ import Testing
     try expect(.sequence(SequenceValues(after: counter, count: 0)), "5f", "01", Golden.seven, "01", "00")
     let conflict = Conflict(.deadlock, key: a, other: id, committedAt: seven)
     try expect(.conflict(conflict), "08", Golden.a, "04", "01", Golden.id, Golden.seven)
-    try expect(.spansShards, "09")
+    try expect(.commitDeclined(.unreported), "09")
     try expect(.tableDropped, "0a")
     try expect(.shardLost, "0b")
     try expect(.wrongShard, "0c")

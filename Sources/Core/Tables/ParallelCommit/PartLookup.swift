@@ -17,14 +17,14 @@ struct PartLookup {
     -> ShardResponse?
   {
     if let own = try transactions.participant(id) {
-      guard let timestamp = preparedAt(own, part: part.number) else { return .spansShards }
+      guard let timestamp = preparedAt(own, part: part.number) else { return .commitDeclined(.hasOtherPart) }
       return .written(write.rows.count, applied.shard, at: timestamp)
     }
-    guard !applied.totals.transactions.hasTableLocks, write.rows.allSatisfy({ applied.state.owns($0.key) }),
-      part.locks.allSatisfy({ applied.state.owns($0.key) })
-    else { return .spansShards }
+    guard !applied.totals.transactions.hasTableLocks else { return .commitDeclined(.hasTableLock) }
+    guard write.rows.allSatisfy({ applied.state.owns($0.key) }), part.locks.allSatisfy({ applied.state.owns($0.key) })
+    else { return .commitDeclined(.keysMoved) }
     for epoch in part.epochs where try !SchemaEpoch.admits(epoch.seen, of: epoch.table, in: applied) {
-      return .spansShards
+      return .commitDeclined(.epochRaised)
     }
     return nil
   }

@@ -12,7 +12,7 @@ import FSSchema
 /// - A leader that ends a lease takes `span` timestamps from the oracle before relying on that. Every later timestamp is beyond the deadlines of
 ///   the commits that were checked under the lease.
 ///
-/// A late command gets `ShardResponse.spansShards`, and the coordinator continues without the lease.
+/// A late command gets `CommitDecline.deadlinePassed`, and the coordinator continues without the lease.
 ///
 /// The deadline is the version of a `RowCheck` on the schema key of table 0, which does not exist.
 package enum CommitDeadline {

@@ -67,7 +67,7 @@ struct OnePhaseCommit {
     }
     guard commit.writes.dropFirst().allSatisfy({ area.state.owns($0.key) }),
       commit.checks.allSatisfy({ SchemaEpoch.isSchemaKey($0.key) || area.state.owns($0.key) })
-    else { return .transaction(id, .spansShards) }
+    else { return .transaction(id, .commitDeclined(.keysMoved)) }
     guard commit.writes.allSatisfy({ area.state.isValidWrite(of: $0.row, at: $0.key) }) else { return .malformed }
     guard !isFenced else { return .transaction(id, .fenced) }
     if let status = try transactions.recordedStatus(of: id) {
@@ -75,9 +75,10 @@ struct OnePhaseCommit {
     }
     guard let parts = commit.preparedParts else { return nil }
     // An oracle whose clock was paused can issue an old timestamp under its lease. Atomicity must not depend on that.
-    guard parts.timestamp < version else { return .transaction(id, .spansShards) }
+    guard parts.timestamp < version else { return .transaction(id, .commitDeclined(.timestampTooLow)) }
     // After a merge, one of the prepared parts may be here.
-    return try transactions.participant(begunAt: id.begin) == nil ? nil : .transaction(id, .spansShards)
+    return try transactions.participant(begunAt: id.begin) == nil
+      ? nil : .transaction(id, .commitDeclined(.hasOtherPart))
   }
 
   /// Stages the writes and confirms the checks. Returns the first obstacle, if there is one.
@@ -134,10 +135,12 @@ struct OnePhaseCommit {
 
   private func obstacle(to check: RowCheckView, _ version: Timestamp) throws(PageMissing) -> ShardResponse? {
     if SchemaEpoch.isSchemaKey(check.key) {
-      if CommitDeadline.isDeadline(check.key) { return version <= check.version ?? .zero ? nil : .spansShards }
+      if CommitDeadline.isDeadline(check.key) {
+        return version <= check.version ?? .zero ? nil : .commitDeclined(.deadlinePassed)
+      }
       // The coordinator then validates the lock itself, and reports its loss.
       return try SchemaEpoch.admits(check.version, of: StateKey.table(of: check.key), in: area.applied)
-        ? nil : .spansShards
+        ? nil : .commitDeclined(.epochRaised)
     }
     if check.mode?.isValidatedByHolder == true {
       // The leader has checked the lock, under which the row may change but not vanish.

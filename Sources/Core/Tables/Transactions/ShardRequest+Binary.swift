@@ -345,7 +345,7 @@ extension ShardResponse {
       writer.writeBool(conflict.other != nil)
       conflict.other?.encode(into: &writer)
       writer.writeTimestamp(conflict.committedAt)
-    case .spansShards: writer.write(9 as UInt8)
+    case .commitDeclined: writer.write(9 as UInt8)
     case .tableDropped: writer.write(10 as UInt8)
     case .shardLost: writer.write(11 as UInt8)
     case .wrongShard: writer.write(12 as UInt8)
@@ -413,7 +413,7 @@ extension ShardResponse {
       guard let reason = Conflict.Reason(rawValue: try reader.read()) else { throw .invalid("an unknown conflict") }
       let other = try reader.readBool() ? try TransactionID(from: &reader) : nil
       self = .conflict(Conflict(reason, key: key, other: other, committedAt: try reader.readTimestamp()))
-    case 9: self = .spansShards
+    case 9: self = .commitDeclined(.unreported)
     case 10: self = .tableDropped
     case 11: self = .shardLost
     case 12: self = .wrongShard

@@ -48,9 +48,8 @@ package enum ShardResponse: Hashable, Sendable {
 
   /// The transaction cannot continue.
   case conflict(Conflict)
-  /// For `commit` and a `CommitPart`: some rows are in another shard, one command lacks the space for all, the schema epoch has
-  /// been raised, or the `CommitDeadline` has passed. Nothing was changed.
-  case spansShards
+  /// For `commit` and a `CommitPart`: nothing was changed, and a more general protocol may succeed.
+  case commitDeclined(CommitDecline)
   case tableDropped
   /// The cluster accepts no writes of this kind: a client's on a standby, or a replicated one on a primary.
   case fenced
@@ -60,6 +59,26 @@ package enum ShardResponse: Hashable, Sendable {
   case wrongShard
   /// Another transaction has an intent on the row. The leader waits for it, so the sender never sees this.
   case blocked(by: TransactionID, key: [UInt8])
+}
+
+/// Why a shard has declined a commit in one phase, or a part of a commit. The encoding of a response omits it, so a coordinator must
+/// treat all reasons alike.
+package enum CommitDecline: Hashable, Sendable {
+  /// Some of the rows are in another shard.
+  case keysMoved
+  /// One command cannot take all rows now.
+  case lacksSpace
+  case epochRaised
+  /// See `CommitDeadline`.
+  case deadlinePassed
+  /// A last agent's command has got a timestamp below that of a prepared part.
+  case timestampTooLow
+  /// The shard has another part of the transaction, as after a merge.
+  case hasOtherPart
+  /// The shard has a `TableLock`.
+  case hasTableLock
+  /// The response has been decoded.
+  case unreported
 }
 
 /// A row as a transaction sees it.

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Runs the commit protocols, and stores and discards intents.
+/// Runs the protocols that `CommitProtocol` chooses, and stores and discards intents.
 ///
 /// It has no state of its own.
 ///
@@ -11,6 +11,8 @@ import FSTables
 /// shards have confirmed it.
 final class TransactionCommitter {
   typealias Ending = (TransactionEnd) -> Void
+  /// Returns the idempotency record for a commit timestamp.
+  typealias Recording = (Timestamp) -> RecordedResult
 
   private let lane: Lane
   private let client: ShardClient
@@ -33,8 +35,7 @@ final class TransactionCommitter {
   }
 
   func commit(
-    _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)?,
-    then done: @escaping Ending
+    _ transaction: Transaction, until deadline: Instant, result: Recording?, then done: @escaping Ending
   ) {
     // A standby applies schema changes without raising any epoch.
     if transaction.linkEpoch != lane.catalog.linkEpoch,
@@ -42,53 +43,44 @@ final class TransactionCommitter {
     {
       return done(.aborted(.expired("began before a change of the link to another datacenter")))
     }
-    if let leased = transaction.leased {
-      return commit(transaction, under: leased, until: deadline, result: result, then: done)
-    }
-    guard let request = onePhaseCommit(of: transaction) else {
-      return commitAcrossShards(transaction, until: deadline, result: result, then: done)
-    }
-    let anchor = request.key
-    client.send(request, until: deadline) { [self] response in
-      if case .success(.status(.committed, _)) = response { transaction.noteLocksReleasedByCommit() }
-      guard case .success(.spansShards) = response else {
-        return conclude(transaction, at: anchor, response, until: deadline, then: done)
+    let shape = CommitShape(of: transaction, recordsResult: result != nil, lane)
+    attempt(CommitProtocol(for: shape), transaction, until: deadline, result: result, then: done)
+  }
+
+  private func attempt(
+    _ chosen: CommitProtocol, _ transaction: Transaction, until deadline: Instant, result: Recording?,
+    then done: @escaping Ending
+  ) {
+    do throws(CommitRefusal) {
+      switch chosen {
+      case .onePhase: try commitInOnePhase(transaction, until: deadline, result: result, then: done)
+      case .onePhaseWithDeadline: try commitWithDeadline(transaction, until: deadline, result: result, then: done)
+      case .parallel, .lastAgent: try commitInParts(transaction, by: chosen, until: deadline, then: done)
+      case .twoPhase: commitInTwoPhases(transaction, until: deadline, result: result, then: done)
+      case .lockReferencesAndChooseAgain:
+        lane.hooks.cachedReferences.lockAll(of: transaction, bySchemaKeys: false, until: deadline) { [self] problem in
+          if let problem { return done(.aborted(problem)) }
+          transaction.leased = nil
+          commit(transaction, until: deadline, result: result, then: done)
+        }
+      case .lockReferencesAndTwoPhase(let bySchemaKeys):
+        lane.hooks.cachedReferences.lockAll(of: transaction, bySchemaKeys: bySchemaKeys, until: deadline) {
+          [self] problem in
+          if let problem { return done(.aborted(problem)) }
+          commitInTwoPhases(transaction, until: deadline, result: result, then: done)
+        }
       }
-      commitAcrossShards(transaction, until: deadline, result: result, then: done)
+    } catch {
+      fallBack(from: chosen, after: error, transaction, until: deadline, result: result, then: done)
     }
   }
 
-  /// Commits in one phase with a `CommitDeadline` if possible. Otherwise locks take the place of the leases on cached tables, and the
-  /// lease of advisory locks is checked between the two phases.
-  @inline(never) private func commit(
-    _ transaction: Transaction, under leased: LeasedState, until deadline: Instant,
-    result: ((Timestamp) -> RecordedResult)?, then done: @escaping Ending
+  @inline(never) private func fallBack(
+    from refused: CommitProtocol, after refusal: CommitRefusal, _ transaction: Transaction, until deadline: Instant,
+    result: Recording?, then done: @escaping Ending
   ) {
-    let cached = lane.hooks.cachedReferences
-    func commitWithLocks() {
-      let areLeased = leased.references.allSatisfy(cached.isLeased)
-      cached.lockAll(of: transaction, bySchemaKeys: !areLeased, until: deadline) { [self] problem in
-        if let problem { return done(.aborted(problem)) }
-        // Only this protocol confirms the lock on a schema key that has no epoch.
-        guard areLeased, leased.advisory == nil else {
-          return commitInSteps(transaction, until: deadline, result: result, then: done)
-        }
-        transaction.leased = nil
-        commit(transaction, until: deadline, result: result, then: done)
-      }
-    }
-    guard let plain = onePhaseCommit(of: transaction),
-      let request = leased.fence(
-        plain, after: max(transaction.id.begin, client.latestTimestamp(inShardOf: plain.key)), client, cached)
-    else { return commitWithLocks() }
-    client.send(request, until: deadline) { [self] response in
-      if case .success(.status(.committed, _)) = response { transaction.noteLocksReleasedByCommit() }
-      guard case .success(.spansShards) = response else {
-        return conclude(transaction, at: request.key, response, decision: request, until: deadline, then: done)
-      }
-      lane.statistics.lateCommits += 1
-      commitWithLocks()
-    }
+    let shape = CommitShape(of: transaction, recordsResult: result != nil, lane)
+    attempt(refused.next(after: refusal, for: shape), transaction, until: deadline, result: result, then: done)
   }
 
   private struct Plan {
@@ -96,7 +88,7 @@ final class TransactionCommitter {
     let anchor: [UInt8]
     let writes: [SizedWrite]
     let checks: LockChecks
-    let result: ((Timestamp) -> RecordedResult)?
+    let result: Recording?
 
     var ranges: [KeyRange] { transaction.reads.ranges }
   }
@@ -109,13 +101,49 @@ final class TransactionCommitter {
 
   // MARK: - One shard
 
-  /// Returns the command that commits the transaction alone, or nil if it has no writes or needs several commands.
-  private func onePhaseCommit(of transaction: Transaction) -> ShardRequest? {
+  private func commitInOnePhase(
+    _ transaction: Transaction, until deadline: Instant, result: Recording?, then done: @escaping Ending
+  ) throws(CommitRefusal) {
+    let request = try onePhaseCommit(of: transaction)
+    let anchor = request.key
+    client.send(request, until: deadline) { [self] response in
+      if case .success(.status(.committed, _)) = response { transaction.noteLocksReleasedByCommit() }
+      guard case .success(.commitDeclined(let reason)) = response else {
+        return conclude(transaction, at: anchor, response, until: deadline, then: done)
+      }
+      fallBack(
+        from: .onePhase, after: .declinedByShard(reason), transaction, until: deadline, result: result, then: done)
+    }
+  }
+
+  @inline(never) private func commitWithDeadline(
+    _ transaction: Transaction, until deadline: Instant, result: Recording?, then done: @escaping Ending
+  ) throws(CommitRefusal) {
+    guard let leased = transaction.leased else { preconditionFailure("a commit with a deadline relies on a lease") }
+    let plain = try onePhaseCommit(of: transaction)
+    let issued = max(transaction.id.begin, client.latestTimestamp(inShardOf: plain.key))
+    let request = try leased.addingDeadline(to: plain, after: issued, client)
+    client.send(request, until: deadline) { [self] response in
+      if case .success(.status(.committed, _)) = response { transaction.noteLocksReleasedByCommit() }
+      guard case .success(.commitDeclined(let reason)) = response else {
+        return conclude(transaction, at: request.key, response, decision: request, until: deadline, then: done)
+      }
+      lane.statistics.lateCommits += 1
+      fallBack(
+        from: .onePhaseWithDeadline, after: .declinedByShard(reason), transaction, until: deadline, result: result,
+        then: done)
+    }
+  }
+
+  /// Builds the command of an unanswered commit in one phase again. Returns nil if that protocol is no longer possible.
+  private func repeatedOnePhaseCommit(of transaction: Transaction) -> ShardRequest? {
+    guard CommitShape(of: transaction, recordsResult: false, lane).refusalOfOnePhase == nil else { return nil }
+    return try? onePhaseCommit(of: transaction)
+  }
+
+  /// Returns the command that commits the transaction alone. `CommitShape.refusalOfOnePhase` must be nil.
+  private func onePhaseCommit(of transaction: Transaction) throws(CommitRefusal) -> ShardRequest {
     let count = transaction.buffer.count
-    let countMax = lane.settings.transactions.commandRows
-    guard transaction.anchor == nil, transaction.buffer.writeBytes > 0, transaction.reads.ranges.isEmpty,
-      count <= countMax, transaction.lockedShards.count == 1 || !transaction.buffer.hasWritesInSeveralShards
-    else { return nil }
     var writes: [RowWrite] = []
     var checks: [RowCheck] = []
     var weight = 0
@@ -135,31 +163,28 @@ final class TransactionCommitter {
       checks.sort { [UInt8].precedes($0.key, $1.key) }
     }
     let total = count + reads.count
-    guard total <= countMax, total == 1 || weight <= ShardClient.requestBytes,
-      !isNew(anchor: writes[0].key, of: transaction)
-    else { return nil }
-    // The rows were in one shard when they were locked. If they no longer are, that shard responds with `spansShards`.
+    guard total <= lane.settings.transactions.commandRows else { throw .tooManyRows }
+    guard total == 1 || weight <= ShardClient.requestBytes else { throw .tooManyBytes }
+    guard !isNew(anchor: writes[0].key, of: transaction) else { throw .anchorIsNew }
+    // The rows were in one shard when they were locked. If they no longer are, that shard declines with `keysMoved`.
     if transaction.lockedShards.count != 1 || !reads.isEmpty {
       let shard = client.shard(of: writes[0].key)
       // Each shard of a table can check its schema epoch.
       let schemaKey = SchemaEpoch.schemaKey(of: StateKey.table(of: writes[0].key))
       guard writes.allSatisfy({ client.shard(of: $0.key) == shard }),
         checks.allSatisfy({ $0.key == schemaKey || client.shard(of: $0.key) == shard })
-      else { return nil }
+      else { throw .severalShards }
     }
     return transaction.request(.commit(writes, checks))
   }
 
   // MARK: - Several shards
 
-  private func commitAcrossShards(
-    _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)?,
-    then done: @escaping Ending
-  ) {
-    // An idempotency record contains the commit timestamp, and its anchor may still reject the commit.
-    guard result == nil, let plan = ParallelCommitPlan(transaction, lane: lane, client: client) else {
-      return commitInSteps(transaction, until: deadline, result: result, then: done)
-    }
+  /// Runs `parallel` or `lastAgent`. Neither records a result.
+  @inline(never) private func commitInParts(
+    _ transaction: Transaction, by chosen: CommitProtocol, until deadline: Instant, then done: @escaping Ending
+  ) throws(CommitRefusal) {
+    let plan = try ParallelCommitPlan(transaction, usesLastAgent: chosen == .lastAgent, lane: lane, client: client)
     ParallelCommit(plan, of: transaction, lane: lane, client: client).run(until: deadline) { [self] outcome in
       switch outcome {
       case .prepared(let timestamp):
@@ -170,7 +195,8 @@ final class TransactionCommitter {
         lane.statistics.twoPhaseCommits += 1
         lane.statistics.parallelCommits += 1
         done(.committed(timestamp))
-      case .declined: commitInSteps(transaction, until: deadline, result: nil, then: done)
+      case .declined(let reason):
+        fallBack(from: chosen, after: .declinedByShard(reason), transaction, until: deadline, result: nil, then: done)
       case .rejected(let problem): done(.aborted(problem))
       case .unknown(let problem):
         // Prepared parts alone commit nothing if there is a last agent.
@@ -186,8 +212,9 @@ final class TransactionCommitter {
     _ transaction: Transaction, byLastAgent request: ShardRequest, until deadline: Instant, then done: @escaping Ending
   ) {
     client.send(request, until: deadline) { [self] response in
-      if case .success(.spansShards) = response {
-        return commitInSteps(transaction, until: deadline, result: nil, then: done)
+      if case .success(.commitDeclined(let reason)) = response {
+        return fallBack(
+          from: .lastAgent, after: .declinedByShard(reason), transaction, until: deadline, result: nil, then: done)
       }
       conclude(transaction, at: request.key, response, decision: request, until: deadline) { [self] end in
         if case .committed = end {
@@ -199,9 +226,8 @@ final class TransactionCommitter {
     }
   }
 
-  private func commitInSteps(
-    _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)?,
-    then done: @escaping Ending
+  private func commitInTwoPhases(
+    _ transaction: Transaction, until deadline: Instant, result: Recording?, then done: @escaping Ending
   ) {
     let writes = transaction.buffer.writes
     var checks = transaction.buffer.lockChecks(from: [], countMax: stepRows)
@@ -386,7 +412,7 @@ final class TransactionCommitter {
     case .failure(let problem) where problem.retry == .unknown:
       let limit = lane.now + Self.doubtTimeout
       guard lane.settings.transactions.reclaimsLocks(at: lane.catalog.clusterVersion),
-        let request = decision ?? onePhaseCommit(of: transaction)
+        let request = decision ?? repeatedOnePhaseCommit(of: transaction)
       else { return settleDoubt(by: abort, problem, until: limit, then: done) }
       let end = min(deadline, lane.now + failoverTime)
       let settle: (Problem?) -> Void = { self.settleDoubt(by: abort, $0 ?? problem, until: limit, then: done) }
@@ -429,8 +455,8 @@ final class TransactionCommitter {
   ) {
     guard lane.now < deadline else { return settle(nil) }
     client.takeTimestamp(until: deadline) { [self] result in
-      guard case .success(let issued) = result, let plain = onePhaseCommit(of: transaction),
-        let request = leased.fence(plain, after: issued, client, lane.hooks.cachedReferences)
+      guard case .success(let issued) = result, let plain = repeatedOnePhaseCommit(of: transaction),
+        let request = try? leased.addingDeadline(to: plain, after: issued, client)
       else { return settle(nil) }
       sendAgain(request, until: deadline, then: done, orElse: settle)
     }

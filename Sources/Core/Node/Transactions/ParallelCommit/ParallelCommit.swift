@@ -38,7 +38,7 @@ final class ParallelCommit {
     /// All parts are prepared, and this is the largest of their timestamps. Without a last agent, the transaction is committed.
     case prepared(Timestamp)
     /// A part will never be prepared, but the transaction may still commit in two phases.
-    case declined
+    case declined(CommitDecline)
     /// A part will never be prepared, and the transaction has to be rolled back.
     case rejected(Problem)
     /// All parts may be prepared, now or later. The caller has to send `forceAbort`.
@@ -114,7 +114,8 @@ final class ParallelCommit {
       case .success(.written(_, let shard, let timestamp)):
         transaction.noteIntents(in: shard, key: parts[position].key)
         partEnded(at: position, .prepared(timestamp), then: done)
-      case .success(.spansShards): partEnded(at: position, doubt.map { .unknown($0) } ?? .declined, then: done)
+      case .success(.commitDeclined(let reason)):
+        partEnded(at: position, doubt.map { .unknown($0) } ?? .declined(reason), then: done)
       case .failure(let problem) where problem.retry == .unknown:
         guard lane.now + Self.retryPause < deadline else {
           return partEnded(at: position, .unknown(problem), then: done)

@@ -45,33 +45,31 @@ final class ParallelCommitPlan {
     }
   }
 
-  /// The rows of a whole transaction, in commands. It bounds the work of a turn.
-  private static let commandsMax = 4
   /// The rows for which a share has space at first.
   private static let reservedRowsMax = 16
 
-  /// Returns nil if the transaction has to commit in two phases.
-  init?(_ transaction: Transaction, lane: Lane, client: ShardClient) {
+  /// `CommitShape.refusalOfParts` must be nil.
+  init(_ transaction: Transaction, usesLastAgent: Bool, lane: Lane, client: ShardClient) throws(CommitRefusal) {
     let settings = lane.settings.transactions
-    guard settings.allowsParallelCommits, transaction.lockedShards.count > 1, lane.catalog.clusterVersion >= .third,
-      transaction.buffer.count <= Self.commandsMax * settings.commandRows, Self.isAllInBuffer(transaction),
-      Self.needsNoValidation(transaction), var shares = Self.shares(of: transaction, lane.catalog, client),
-      (2...CommitPart.countMax).contains(shares.count)
-    else { return nil }
+    // A read without a lock can be validated only once the commit timestamp is known.
+    let reads = transaction.reads.checks { transaction.buffer.validatesVersion(of: $0) }
+    guard reads.isEmpty else { throw .hasUnlockedReads }
+    guard var shares = Self.shares(of: transaction, lane.catalog, client) else { throw .changesSchema }
+    guard shares.count > 1 else { throw .oneShard }
+    guard shares.count <= CommitPart.countMax else { throw .tooManyShards }
     for share in shares {
-      guard share.shard != lane.system.shard, share.weight <= ShardClient.requestBytes,
-        max(share.rowCount, share.schemaKeys.count) <= settings.commandRows
-      else { return nil }
+      guard share.shard != lane.system.shard else { throw .usesSystemShard }
+      guard share.weight <= ShardClient.requestBytes else { throw .tooManyBytes }
+      guard max(share.rowCount, share.schemaKeys.count) <= settings.commandRows else { throw .tooManyRows }
     }
-    let lastAgent =
-      lane.economizesOnCommits && transaction.anchor == nil ? Self.lastAgent(among: shares, settings) : nil
+    let lastAgent = usesLastAgent ? Self.lastAgent(among: shares, settings) : nil
+    if usesLastAgent, lastAgent == nil { throw .noLastAgent }
     guard
       let anchor = lastAgent.map({ shares[$0].rows[0].key }) ?? transaction.anchor
         ?? shares.first(where: { !$0.rows.isEmpty })?.rows.first?.key,
-      let position = lastAgent ?? shares.firstIndex(where: { share in share.rows.contains { $0.key == anchor } }),
-      // A search for the transaction's status may have missed a new table.
-      StateKey.table(of: anchor) < transaction.firstNewTable
-    else { return nil }
+      let position = lastAgent ?? shares.firstIndex(where: { share in share.rows.contains { $0.key == anchor } })
+    else { throw .hasNoWrites }
+    guard StateKey.table(of: anchor) < transaction.firstNewTable else { throw .anchorIsNew }
     shares.swapAt(0, position)
     var parts: [WriteRequest] = []
     for number in (lastAgent == nil ? 0 : 1)..<shares.count {
@@ -98,17 +96,6 @@ final class ParallelCommitPlan {
       if largest.map({ count > shares[$0].rowCount }) ?? true { largest = position }
     }
     return largest
-  }
-
-  /// Whether no shard has, or is about to get, anything of the transaction but locks in memory.
-  private static func isAllInBuffer(_ transaction: Transaction) -> Bool {
-    transaction.participants.isEmpty && transaction.tablesWithIntents.isEmpty && transaction.runs == nil
-      && !transaction.hasStoredLocks && !transaction.isReplicated
-  }
-
-  /// A read without a lock can be validated only once the commit timestamp is known.
-  private static func needsNoValidation(_ transaction: Transaction) -> Bool {
-    transaction.reads.ranges.isEmpty && transaction.reads.checks { transaction.buffer.validatesVersion(of: $0) }.isEmpty
   }
 
   /// Returns nil for a schema change. Leases and table locks rely on the validation of its locks.

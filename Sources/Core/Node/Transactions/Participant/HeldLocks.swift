@@ -23,7 +23,7 @@ struct HeldLocks {
     var lost: [UInt8]?
     for rows in [write.rows, write.part?.locks ?? []] {
       for row in rows where !include(row.key, row.mode) {
-        guard machine.owns(row.key) else { return .spansShards }
+        guard machine.owns(row.key) else { return .commitDeclined(.keysMoved) }
         if !row.takesLock { lost = lost ?? row.key }
       }
     }
@@ -35,13 +35,13 @@ struct HeldLocks {
     var lost: [UInt8]?
     // A locked row is almost always owned. Applying makes the final decision.
     for write in writes where !include(write.key, write.mode) {
-      guard machine.owns(write.key) else { return .spansShards }
+      guard machine.owns(write.key) else { return .commitDeclined(.keysMoved) }
       if !write.takesLock { lost = lost ?? write.key }
     }
     // The schema epoch stands for the lock on a schema key, which may be in another shard.
     for check in checks where !SchemaEpoch.isSchemaKey(check.key) {
       if let mode = check.mode, include(check.key, mode) { continue }
-      guard machine.owns(check.key) else { return .spansShards }
+      guard machine.owns(check.key) else { return .commitDeclined(.keysMoved) }
       if check.mode != nil { lost = lost ?? check.key }
     }
     return lost.map { .conflict(Conflict(.lockLost, key: $0)) }

@@ -497,8 +497,8 @@ final class TransactionParticipant {
         case .tooEarly: return router.finish(handle, Reply(.overloaded))
         }
       } else {
-        let fits = write.rowCount <= countMax
-        obstacle = fits ? held(by: id, in: replica).obstacle(to: write, in: replica.machine) : .spansShards
+        guard write.rowCount <= countMax else { return client.respond(to: handle, with: .commitDeclined(.lacksSpace)) }
+        obstacle = held(by: id, in: replica).obstacle(to: write, in: replica.machine)
       }
     case .commit(let writes, let checks):
       if request.preparedParts != nil, isDrained(id, from: replica) {
@@ -509,7 +509,8 @@ final class TransactionParticipant {
         writes.count == 1
         || halved <= spaceBudget.storableRows(of: request, wanted: halved, at: replica)
           && pacer.admitsCommit(of: writes, at: replica)
-      obstacle = fits ? held(by: id, in: replica).obstacleToCommit(writes, checks, in: replica.machine) : .spansShards
+      guard fits else { return client.respond(to: handle, with: .commitDeclined(.lacksSpace)) }
+      obstacle = held(by: id, in: replica).obstacleToCommit(writes, checks, in: replica.machine)
     // A status search aborts in every shard. If an unapplied write stores intents, `TransactionResolver` discards them.
     case .abort where (try? replica.machine.participant(id, lane.store)) == nil: request.intentsMax = 1
     default: request.intentsMax = spaceBudget.resolvableIntents(upTo: min(request.intentsMax, stepSize), at: replica)

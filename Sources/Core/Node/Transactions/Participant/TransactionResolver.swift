@@ -69,7 +69,7 @@ final class TransactionResolver {
     let hasParticipants = replica.machine.totals.transactions.participants > 0
     if hasParticipants { watch(replica) }
     switch response {
-    case .written, .staged, .blocked, .wrongShard, .spansShards, .schemaEpochRaised, .fenceChanged, .declined,
+    case .written, .staged, .blocked, .wrongShard, .commitDeclined, .schemaEpochRaised, .fenceChanged, .declined,
       .undecided:
       break
     // If this response is lost, the transaction repeats its command, and may reclaim its locks for that. Its coordinator releases them.
