@@ -139,7 +139,7 @@ final class CachedReferences {
     let keys = wanted.filter { transaction.buffer[$0] == nil }
     rows.protection = keys.isEmpty ? .locks : .locking
     guard !keys.isEmpty else { return }
-    client.sendAll(keys, until: lane.now + TableLeaseGrantor.duration) { [client] keys in
+    client.sendAll(keys, until: lane.now + RevocableLease.duration) { [client] keys in
       transaction.noteLocks(in: client.shard(of: keys[0]))
       var lock = LockRequest(
         rows: keys.map { LockRequest.Row(key: $0, isHeld: false) }, mode: .keyShare, generation: 0, since: nil,

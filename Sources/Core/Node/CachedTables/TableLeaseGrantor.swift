@@ -12,7 +12,7 @@
 //       │                              │── continues ────────────────────────────────────►│
 //
 // The *mark* (`TableFence.cachedAt`) is replicated. A new leader therefore knows which tables may have leases, and only their writers
-// wait for those to expire. As with the catalog's lease, a holder counts from its request and the leader counts longer, from the grant.
+// wait for those to expire. Otherwise these are `RevocableLease`s like the catalog's.
 
 import FSAPI
 import FSPrimitives
@@ -37,17 +37,10 @@ final class TableGrants {
     case ending(Timestamp)
   }
 
-  fileprivate struct Grant {
-    let holder: NodeID
-    let number: UInt64
-    let expiry: Instant
-  }
-
   fileprivate var phase = Phase.unused
   /// How long the table must be unchanged before it is marked.
   fileprivate var quietTime: Nanoseconds
-  /// At most one for each lane.
-  fileprivate var grants: [Grant] = []
+  fileprivate var leases = RevocableLease.Grantor()
   /// The writers' requests, in order of arrival. One may have expired since.
   fileprivate var heldRequests: [RequestHandle] = []
 
@@ -78,10 +71,6 @@ final class TableLeaseGrantor {
   private let client: ShardClient
   private var lastGrant: UInt64 = 0
 
-  /// How long a holder may use a lease.
-  static let duration = Nanoseconds.milliseconds(500)
-  /// Exceeds `duration` by more than the drift between two nodes' clocks.
-  private static let expiryTime = Nanoseconds.milliseconds(625)
   private static let checkInterval = Nanoseconds.milliseconds(5)
   private static let requestTime = Nanoseconds.seconds(2)
   private static let retryPause = Nanoseconds.milliseconds(50)
@@ -140,8 +129,7 @@ final class TableLeaseGrantor {
       state.phase = .granting(period, since: lane.now)
     }
     lastGrant += 1
-    state.grants.removeAll { $0.holder == holder }
-    state.grants.append(TableGrants.Grant(holder: holder, number: lastGrant, expiry: lane.now + Self.expiryTime))
+    state.leases.grant(to: holder, number: lastGrant, at: lane.now)
     return .tableLeased(TableLease(period, floor: replica.latestTimestamp()))
   }
 
@@ -279,24 +267,21 @@ final class TableLeaseGrantor {
 
   /// Asks the holders to release their leases. Returns whether any may be left.
   private func revokeLeases(on table: TableID, _ state: TableGrants, in replica: Replica) -> Bool {
-    state.grants.removeAll { $0.expiry <= lane.now }
-    for grant in state.grants {
-      let revocation = LeaseRevocation(
-        shard: replica.shard, table: table, term: replica.raft.term, number: grant.number)
-      if grant.holder != lane.settings.me.node {
-        peerSet.send(.transactions(.revokeTableLease(revocation)), to: grant.holder)
+    state.leases.removeExpired(at: lane.now)
+    for (holder, revocation) in state.leases.revocations(on: table, in: replica.shard, term: replica.raft.term) {
+      if holder != lane.settings.me.node {
+        peerSet.send(.transactions(.revokeTableLease(revocation)), to: holder)
       } else if lane.hooks.tableLeaseHolder.revoke(table) {
         revoked(revocation, in: replica)
       }
     }
     // The leases of an earlier leader, or of the shard that had the table before, are not known.
-    return !state.grants.isEmpty || lane.now < replica.leases.ledSince + Self.expiryTime
+    return state.leases.hasGrants || lane.now < replica.leases.ledSince + RevocableLease.expiryTime
   }
 
-  /// Handles a holder's confirmation. It may be late, and must not end a newer lease.
+  /// Handles a holder's confirmation.
   func revoked(_ revocation: LeaseRevocation, in replica: Replica) {
-    guard revocation.term == replica.raft.term else { return }
-    replica.leases.tables[revocation.table]?.grants.removeAll { $0.number == revocation.number }
+    replica.leases.tables[revocation.table]?.leases.revoked(revocation, term: replica.raft.term)
   }
 }
 

@@ -9,7 +9,6 @@ import FSTables
 /// work is done in the background: no statement waits for a lease or a copy, and an idle lane renews nothing.
 ///
 /// Invariants:
-/// - A grant is used only if no revocation has arrived since it was requested.
 /// - The copies of a lane, complete or not, take at most `TransactionSettings.cacheBytes` and one page.
 /// - The timer runs while the lane has the state of any table.
 final class TableLeaseHolder {
@@ -25,7 +24,6 @@ final class TableLeaseHolder {
   private static let tableBytesMax = 24 << 20
   private static let pageRows = 500
   private static let pageTime = Nanoseconds.seconds(5)
-  private static let renewalTime = Nanoseconds(TableLeaseGrantor.duration.rawValue / 2)
   /// The pauses after a lease was declined or revoked, after a load has failed, and after one has found the table too large.
   private static let retryPause = Nanoseconds.milliseconds(250)
   private static let failurePause = Nanoseconds.seconds(2)
@@ -59,7 +57,7 @@ final class TableLeaseHolder {
     guard let state = copies.tables[table] else { return }
     state.usedAt = lane.now
     state.misses = min(state.misses + 1, Self.missesMin)
-    if lane.now >= state.renewAt { renew(state) }
+    if state.holder.isDue(at: lane.now) { renew(state) }
   }
 
   private func startTimer() {
@@ -75,42 +73,37 @@ final class TableLeaseHolder {
 
   // MARK: - Leases
 
-  /// Requests a lease if the table is wanted. `CachedTableState.renewAt` must have passed.
+  /// Requests a lease if the table is wanted. The request must be due.
   func renew(_ state: CachedTableState) {
     guard state.misses == Self.missesMin else { return }
     guard !lane.isFenced, lane.catalog.mayCache(state.table) else {
-      state.renewAt = lane.now + Self.failurePause
-      return
+      return state.holder.pause(until: lane.now + Self.failurePause)
     }
-    let sentAt = lane.now
-    let revocations = state.revocations
-    state.renewAt = .never
+    let sent = state.holder.beginRequest(at: lane.now)
     let request = ShardRequest(.placeholder(on: lane.settings.me.node), .leaseTable(StateKey.rowPrefix(state.table)))
     // The caller may be in the middle of a read.
     lane.noteWork()
     lane.tasks.soon { [self] in
-      client.send(request, until: sentAt + TableLeaseGrantor.duration) { [self] response in
+      client.send(request, until: sent.expiry) { [self] response in
         // A load may have failed meanwhile.
-        guard state.renewAt == .never else { return }
-        guard case .success(.tableLeased(let lease)) = response, state.revocations == revocations else {
-          state.renewAt = lane.now + Self.retryPause
+        guard state.holder.isRequesting else { return }
+        guard case .success(.tableLeased(let lease)) = response, state.holder.accept(sent) else {
+          state.holder.pause(until: lane.now + Self.retryPause)
           // A table that is written often is requested again only for further uses together with another shard.
           if state.copy == nil { state.misses = Self.missesMin - 1 }
           return
         }
-        state.renewAt = sentAt + Self.renewalTime
-        accept(lease, for: state, until: sentAt + TableLeaseGrantor.duration)
+        accept(lease, for: state)
       }
     }
   }
 
-  private func accept(_ lease: TableLease, for state: CachedTableState, until expiry: Instant) {
+  private func accept(_ lease: TableLease, for state: CachedTableState) {
     if state.lease?.period != lease.period {
       state.copy = nil
       state.partialCopy = nil
     }
     state.lease = lease
-    state.expiry = expiry
     guard state.copy == nil, state.partialCopy == nil else { return }
     let copy = TableCopy(for: lease)
     state.partialCopy = copy
@@ -121,12 +114,11 @@ final class TableLeaseHolder {
   /// because a transaction still relies on the lease.
   func revoke(_ table: TableID) -> Bool {
     if let state = copies.tables[table] {
-      state.expiry = .zero
-      state.revocations += 1
+      let retryAt = max(state.holder.renewAt, lane.now + Self.retryPause)
+      state.holder.revoke(pausingUntil: retryAt)
       state.lease = nil
       state.copy = nil
       state.partialCopy = nil
-      if state.renewAt != .never { state.renewAt = max(state.renewAt, lane.now + Self.retryPause) }
     }
     return references.release(table)
   }
@@ -179,6 +171,6 @@ final class TableLeaseHolder {
 
   private func abandonLoad(of state: CachedTableState, for pause: Nanoseconds) {
     state.partialCopy = nil
-    state.renewAt = lane.now + pause
+    state.holder.pause(until: lane.now + pause)
   }
 }

@@ -12,10 +12,7 @@ final class CachedTableState {
   var partialCopy: TableCopy?
   /// The last lease. Both copies belong to its period.
   var lease: TableLease?
-  var expiry = Instant.zero
-  /// Never while a request is in flight.
-  var renewAt = Instant.zero
-  var revocations = 0
+  var holder = RevocableLease.Holder()
   var usedAt = Instant.zero
   /// The uses that a copy would have served, up to the number that is worth a lease.
   var misses = 0
@@ -52,8 +49,9 @@ final class TableCopies {
   func current(_ table: TableID) -> (copy: TableCopy, lease: TableLease)? {
     guard let state = tables[table] else { return nil }
     state.usedAt = lane.now
-    if lane.now >= state.renewAt { lane.hooks.tableLeaseHolder.renew(state) }
-    guard lane.now < state.expiry, let copy = state.copy, let lease = state.lease, lane.fault == nil, !lane.isClosing,
+    if state.holder.isDue(at: lane.now) { lane.hooks.tableLeaseHolder.renew(state) }
+    guard state.holder.isValid(at: lane.now), let copy = state.copy, let lease = state.lease, lane.fault == nil,
+      !lane.isClosing,
       !(lane.catalog.wasLinked && lane.isFenced)
     else { return nil }
     return (copy, lease)

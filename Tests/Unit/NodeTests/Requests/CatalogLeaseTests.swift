@@ -57,7 +57,7 @@ import Testing
     #expect(!world.isLeased(1))
     #expect(world.obtainsLease(1))
     #expect(!world.isLeased(2))
-    world.harness.pass(CatalogLeaseGrantor.duration)
+    world.harness.pass(RevocableLease.duration)
     #expect(!world.isLeased(1))
   }
 

@@ -5,7 +5,7 @@ import FSStore
 import FSTables
 
 // Every SQL statement checks the row with its catalog's version. A lane that does not lead that row's shard avoids the round trip
-// with a *lease*: the leader's promise that the row will not change for a while (Docs/Decisions/0090).
+// with a `RevocableLease` on the row.
 //
 //     holder                      leader of the catalog's shard              schema change
 //       │── lease? ──────────────────────►│                                      │
@@ -16,20 +16,11 @@ import FSTables
 //       │                                 │◄─ are the leases gone? ──────────────│   yes
 //       │                                 │◄─ commit ────────────────────────────│   grants resume once it is resolved
 //
-// A holder counts its lease from the time at which it asked, and the leader counts longer, from the grant. A holder that does not
-// reply is therefore waited out. A leader does not know the leases of its predecessors, so it waits those out too. If the schema
-// change loses its lock, it cannot commit.
+// If the schema change loses its lock, it cannot commit.
 
 /// The leases that one leader has granted on one catalog.
 final class CatalogGrants {
-  fileprivate struct Grant {
-    let holder: NodeID
-    let number: UInt64
-    let expiry: Instant
-  }
-
-  /// At most one for each lane.
-  fileprivate var grants: [Grant] = []
+  fileprivate var leases = RevocableLease.Grantor()
   /// Until then, there may be leases from an earlier leader, or from another shard that had the row.
   fileprivate var inheritedUntil: Instant
   /// The epoch of the shard's span when `inheritedUntil` was set.
@@ -68,10 +59,6 @@ final class CatalogLeaseGrantor {
   private let peerSet: PeerSet
   private var lastGrant: UInt64 = 0
 
-  /// How long a holder may use a lease.
-  static let duration = Nanoseconds.milliseconds(500)
-  /// Exceeds `duration` by more than the drift between two nodes' clocks.
-  private static let expiryTime = Nanoseconds.milliseconds(625)
   /// The encoded key of the version in every catalog.
   private static let versionKey = Array("version".utf8) + KeyValueTable.keyTerminator
 
@@ -93,13 +80,14 @@ final class CatalogLeaseGrantor {
   private func grants(on table: TableID, in replica: Replica) -> CatalogGrants {
     let catalog =
       replica.leases.catalogs[table]
-      ?? CatalogGrants(inheritedUntil: replica.leases.ledSince + Self.expiryTime, spanEpoch: replica.leases.spanEpoch)
+      ?? CatalogGrants(
+        inheritedUntil: replica.leases.ledSince + RevocableLease.expiryTime, spanEpoch: replica.leases.spanEpoch)
     replica.leases.catalogs[table] = catalog
     if catalog.spanEpoch != replica.machine.spanEpoch {
       catalog.spanEpoch = replica.machine.spanEpoch
-      catalog.inheritedUntil = lane.now + Self.expiryTime
+      catalog.inheritedUntil = lane.now + RevocableLease.expiryTime
     }
-    catalog.grants.removeAll { $0.expiry <= lane.now }
+    catalog.leases.removeExpired(at: lane.now)
     return catalog
   }
 
@@ -108,9 +96,9 @@ final class CatalogLeaseGrantor {
 
   private func hasLeases(_ catalog: CatalogGrants) -> Bool {
     #if PLANTED_BUGS
-      if PlantedBug.catalogLeaseForgotten.isPlanted { return !catalog.grants.isEmpty }
+      if PlantedBug.catalogLeaseForgotten.isPlanted { return catalog.leases.hasGrants }
     #endif
-    return !catalog.grants.isEmpty || lane.now < catalog.inheritedUntil
+    return catalog.leases.hasGrants || lane.now < catalog.inheritedUntil
   }
 
   private func latestRow(_ key: [UInt8], in replica: Replica, for id: TransactionID) throws(PageMissing) -> RowState? {
@@ -130,9 +118,7 @@ final class CatalogLeaseGrantor {
     // A schema change that has revoked the previous leader's leases must not get its lock back after this one.
     replica.reclaims.window?.noteGrant(key, .update)
     lastGrant += 1
-    catalog.grants.removeAll { $0.holder == id.coordinator }
-    catalog.grants.append(
-      CatalogGrants.Grant(holder: id.coordinator, number: lastGrant, expiry: lane.now + Self.expiryTime))
+    catalog.leases.grant(to: id.coordinator, number: lastGrant, at: lane.now)
     return .rows([state], replica.shard)
   }
 
@@ -167,18 +153,15 @@ final class CatalogLeaseGrantor {
     if lane.now < catalog.inheritedUntil, let state = try latestRow(key, in: replica, for: id), state.version == nil {
       catalog.inheritedUntil = .zero
     }
-    for grant in catalog.grants {
-      let revocation = LeaseRevocation(
-        shard: replica.shard, table: table, term: replica.raft.term, number: grant.number)
-      peerSet.send(.transactions(.revokeLease(revocation)), to: grant.holder)
+    for (holder, revocation) in catalog.leases.revocations(on: table, in: replica.shard, term: replica.raft.term) {
+      peerSet.send(.transactions(.revokeLease(revocation)), to: holder)
     }
     return hasLeases(catalog) ? .declined : .done
   }
 
-  /// Handles a holder's confirmation. It may be late, and must not end a newer lease.
+  /// Handles a holder's confirmation.
   func revoked(_ revocation: LeaseRevocation, in replica: Replica) {
-    guard revocation.term == replica.raft.term else { return }
-    replica.leases.catalogs[revocation.table]?.grants.removeAll { $0.number == revocation.number }
+    replica.leases.catalogs[revocation.table]?.leases.revoked(revocation, term: replica.raft.term)
   }
 
   /// Whether another datacenter's changes can be stored.

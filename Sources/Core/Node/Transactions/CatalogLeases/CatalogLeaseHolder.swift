@@ -6,17 +6,12 @@ import FSTables
 ///
 /// A lease is requested in the background when a statement could have used it, or has used more than half of it. No statement
 /// waits for one, and an idle lane has none.
-///
-/// Invariant: a grant is used only if no revocation has arrived since it was requested.
 final class CatalogLeaseHolder {
   private final class Lease {
     var row: [UInt8]?
     /// The timestamp at which the row was written.
     var version = Timestamp.zero
-    var expiry = Instant.zero
-    /// Never while a request is in flight.
-    var renewAt = Instant.zero
-    var revocations = 0
+    var holder = RevocableLease.Holder()
   }
 
   private let lane: Lane
@@ -27,7 +22,6 @@ final class CatalogLeaseHolder {
   private var leases: [TableID: Lease] = [:]
 
   private static let leasesMax = 4_096
-  private static let renewalTime = Nanoseconds(CatalogLeaseGrantor.duration.rawValue / 2)
   /// The pause after a lease was declined or revoked.
   private static let retryPause = Nanoseconds.milliseconds(20)
 
@@ -45,8 +39,8 @@ final class CatalogLeaseHolder {
   func confirm(_ key: [UInt8], hasRow row: [UInt8]?, at snapshot: Timestamp?) -> Bool {
     guard row != nil else { return false }
     let lease = lease(on: StateKey.table(of: key))
-    if lane.now >= lease.renewAt { renew(lease, on: key) }
-    guard lane.now < lease.expiry, lease.row == row else { return false }
+    if lease.holder.isDue(at: lane.now) { renew(lease, on: key) }
+    guard lease.holder.isValid(at: lane.now), lease.row == row else { return false }
     #if PLANTED_BUGS
       if PlantedBug.catalogLeaseForOldSnapshot.isPlanted { return true }
     #endif
@@ -64,35 +58,24 @@ final class CatalogLeaseHolder {
 
   private func renew(_ lease: Lease, on key: [UInt8]) {
     guard replicaSet.replica(client.shard(of: key))?.isLeader != true else {
-      lease.renewAt = lane.now + Self.retryPause
-      return
+      return lease.holder.pause(until: lane.now + Self.retryPause)
     }
-    let sentAt = lane.now
-    let revocations = lease.revocations
-    lease.renewAt = .never
+    let sent = lease.holder.beginRequest(at: lane.now)
     let request = ShardRequest(.placeholder(on: lane.settings.me.node), .leaseVersion(key))
-    client.send(request, until: sentAt + CatalogLeaseGrantor.duration) { [lane] response in
-      guard case .success(.rows(let states, _)) = response, let version = states[0].version,
-        lease.revocations == revocations
+    client.send(request, until: sent.expiry) { [lane] response in
+      guard case .success(.rows(let states, _)) = response, let version = states[0].version, lease.holder.accept(sent)
       else {
         // A standby declines every lease.
-        lease.renewAt = lane.now + (lane.catalog.isFenced ? Self.renewalTime : Self.retryPause)
-        return
+        let pause = lane.catalog.isFenced ? RevocableLease.renewalTime : Self.retryPause
+        return lease.holder.pause(until: lane.now + pause)
       }
       lease.row = states[0].row
       lease.version = version
-      lease.expiry = sentAt + CatalogLeaseGrantor.duration
-      lease.renewAt = sentAt + Self.renewalTime
     }
   }
 
-  /// Releases a lease, including one that has been requested but not yet received.
   func revoke(_ revocation: LeaseRevocation, by leader: NodeID) {
-    if let lease = leases[revocation.table] {
-      lease.expiry = .zero
-      lease.revocations += 1
-      if lease.renewAt != .never { lease.renewAt = lane.now + Self.retryPause }
-    }
+    leases[revocation.table]?.holder.revoke(pausingUntil: lane.now + Self.retryPause)
     peerSet.send(.transactions(.leaseRevoked(revocation)), to: leader)
   }
 }
