@@ -32,21 +32,30 @@ final class DeferredLocks {
 
   /// Returns false to decline. The transaction is then unchanged.
   func add(_ rows: NewRows, to transaction: Transaction) -> Bool {
-    guard transaction.end == nil, !transaction.isCommitting,
-      transaction.isolation == .readCommitted || rows.neighbor != nil,
-      transaction.anchor == nil, transaction.runs == nil, !coordinator.isOverMemory,
-      transaction.buffer.count + rows.keys.count < min(Self.bufferedRowsMax, transaction.lockSpillThreshold),
-      lane.catalog.clusterVersion >= .third, let shard = shard(of: rows, transaction), transaction.hasGrant(in: shard),
-      replicaSet.replica(shard)?.isLeader == false, hasParents(of: rows, transaction),
-      rows.keys.allSatisfy({ transaction.buffer[$0] == nil })
-    else { return false }
-    if let (key, row) = rows.tableLock, !predictor.use(key, expecting: row, in: shard, for: transaction) {
-      return false
-    }
+    guard let shard = try? admit(rows, of: transaction) else { return false }
     for key in rows.keys { transaction.buffer.noteDeferredLock(key, in: shard) }
     coordinator.recount(transaction)
     lane.statistics.deferredLocks += UInt64(rows.keys.count)
     return true
+  }
+
+  /// Returns the shard of the rows. It has no effect on the transaction if it throws, and otherwise takes the predicted table lock.
+  private func admit(_ rows: NewRows, of transaction: Transaction) throws(LockRefusal) -> ShardID {
+    if let refusal = LockPath.deferred.refusal(for: LockerState(transaction, coordinator)) { throw refusal }
+    guard transaction.isolation == .readCommitted || rows.neighbor != nil else { throw .hasSnapshot }
+    guard transaction.buffer.count + rows.keys.count < min(Self.bufferedRowsMax, transaction.lockSpillThreshold) else {
+      throw .tooManyLocks
+    }
+    guard lane.catalog.clusterVersion >= .third else { throw .olderClusterVersion }
+    guard let shard = shard(of: rows, transaction) else { throw .severalShards }
+    guard transaction.hasGrant(in: shard) else { throw .noEarlierGrant }
+    guard replicaSet.replica(shard)?.isLeader == false else { throw .notLedElsewhere }
+    guard hasParents(of: rows, transaction) else { throw .keyMayBeTaken }
+    guard rows.keys.allSatisfy({ transaction.buffer[$0] == nil }) else { throw .rowIsLocked }
+    if let (key, row) = rows.tableLock, !predictor.use(key, expecting: row, in: shard, for: transaction) {
+      throw .lacksTableLock
+    }
+    return shard
   }
 
   private func shard(of rows: NewRows, _ transaction: Transaction) -> ShardID? {

@@ -4,16 +4,6 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-// A session whose rows another lane leads sends a lock request for almost every statement that writes. This folder makes those
-// requests cheap, and saves some of them (Docs/Decisions/0215):
-//
-//     ShortLocks        the coordinator's short path for a few rows of one shard
-//     ImmediateLocks    the leader's short path for rows that nobody else has locked, in Transactions/Participant
-//     DeferredLocks     leaves the locks of new rows to the commit, if no other transaction can create their keys
-//     LockPredictor     takes the table lock for such an insert with the request of the previous statement
-//
-// Each of them declines whatever is unusual, and the general path then decides.
-
 /// Like `LockGroup`, for calls that only lock a few rows of one shard. Nothing is hashed, and the locks are one request.
 final class ShortLockGroup {
   let transaction: Transaction
@@ -35,41 +25,42 @@ final class ShortLockGroup {
 
   static let keysMax = 12
 
-  /// Returns nil unless all the calls fit, and one of them needs a lock from the shard.
-  init?(_ calls: ArraySlice<SessionCall>, in transaction: Transaction, _ lane: Lane) {
+  /// Throws unless all the calls fit, and one of them needs a lock from the shard.
+  init(_ calls: ArraySlice<SessionCall>, in transaction: Transaction, _ lane: Lane) throws(LockRefusal) {
     self.calls = calls
     self.transaction = transaction
     shard = lane.system.shard
     rows.reserveCapacity(3)
-    for call in calls { guard add(call, lane) else { return nil } }
-    guard !rows.isEmpty else { return nil }
+    for call in calls { try add(call, lane) }
+    guard !rows.isEmpty else { throw .needsNoRequest }
   }
 
-  private func add(_ call: SessionCall, _ lane: Lane) -> Bool {
+  private func add(_ call: SessionCall, _ lane: Lane) throws(LockRefusal) {
     switch call {
-    case .expect(let key, _, .locked(let mode)): return add(key, SessionLock(mode, ignoresSnapshot: true), lane)
+    case .expect(let key, _, .locked(let mode)): try add(key, SessionLock(mode, ignoresSnapshot: true), lane)
     case .lock(let keys, let lock):
-      guard lock.waits, !lock.skipsExisting, keys.count <= Self.keysMax else { return false }
+      guard lock.waits, !lock.skipsExisting else { throw .hasSpecialOptions }
+      guard keys.count <= Self.keysMax else { throw .tooManyKeys }
       timeoutMilliseconds = timeoutMilliseconds ?? lock.timeoutMilliseconds
       for key in keys.count == 1 ? keys : keys.sorted(by: [UInt8].precedes) {
         if let state = LockedRows.state(of: key, lock, in: transaction, lane) {
           known.append((key, state))
-        } else if !add(key, lock, lane) {
-          return false
+        } else {
+          try add(key, lock, lane)
         }
       }
-      return true
-    default: return false
+    default: throw .notOnlyLocks
     }
   }
 
-  private func add(_ key: [UInt8], _ lock: SessionLock, _ lane: Lane) -> Bool {
-    guard rows.count < Self.keysMax, position(of: key) == nil else { return false }
+  private func add(_ key: [UInt8], _ lock: SessionLock, _ lane: Lane) throws(LockRefusal) {
+    guard rows.count < Self.keysMax else { throw .tooManyKeys }
+    guard position(of: key) == nil else { throw .repeatedKey }
     let table = StateKey.table(of: key)
     if table != lastTable {
-      guard !lane.catalog.isSplit(table) else { return false }
+      guard !lane.catalog.isSplit(table) else { throw .severalShards }
       let place = lane.catalog.firstShard(of: table)
-      guard rows.isEmpty || place == shard else { return false }
+      guard rows.isEmpty || place == shard else { throw .severalShards }
       shard = place
       lastTable = table
     }
@@ -79,9 +70,8 @@ final class ShortLockGroup {
     case .unlocked: rows.append(row)
     case .locked: rows.append(StatementRunner.completed(row, lock.mode, in: transaction))
     // The shard does not have the transaction's buffered writes.
-    case .written: return false
+    case .written: throw .rowIsWritten
     }
-    return true
   }
 
   /// The request for the rows, in the transaction's present generation.

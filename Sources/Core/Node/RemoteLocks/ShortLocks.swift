@@ -32,11 +32,10 @@ final class ShortLocks {
 
   /// Returns nil, without an effect, if the calls need the general path.
   func group(_ calls: ArraySlice<SessionCall>, in slot: TransactionSlot) -> ShortLockGroup? {
-    // A transaction with intents checks after each read that it has not been aborted.
-    guard let transaction = slot.transaction, transaction.end == nil, transaction.anchor == nil,
-      transaction.runs == nil, !transaction.mustSpillLocks, !coordinator.isOverMemory
+    guard let transaction = slot.transaction,
+      LockPath.shortRequest.refusal(for: LockerState(transaction, coordinator)) == nil
     else { return nil }
-    return ShortLockGroup(calls, in: transaction, lane)
+    return try? ShortLockGroup(calls, in: transaction, lane)
   }
 
   /// `done` must pass the response to `outcome`.

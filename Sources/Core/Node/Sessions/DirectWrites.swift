@@ -33,11 +33,6 @@ final class DirectWrites {
     self.participant = participant
   }
 
-  /// A request reports the end of a transaction, and aborts one that holds too much memory.
-  private func canContinue(_ transaction: Transaction) -> Bool {
-    transaction.end == nil && !transaction.isCommitting && !coordinator.isOverMemory
-  }
-
   // MARK: - Locks
 
   func lock(_ key: [UInt8], _ request: SessionLock, in transaction: Transaction) -> DirectLock {
@@ -75,7 +70,7 @@ final class DirectWrites {
   }
 
   @inline(__always) private func canLock(_ key: [UInt8], in transaction: Transaction) -> Bool {
-    canContinue(transaction) && !transaction.mustSpillLocks
+    LockPath.direct.refusal(for: LockerState(transaction, coordinator)) == nil
       && (transaction.anchor == nil || hasAllIntents(of: StateKey.table(of: key), transaction))
   }
 
@@ -152,7 +147,9 @@ final class DirectWrites {
 
   func write(_ key: [UInt8], _ row: [UInt8]?, in transaction: Transaction) -> Bool {
     let bytes = key.count + (row?.count ?? 0)
-    guard canContinue(transaction), transaction.writtenBytes + bytes <= lane.settings.transactions.writtenBytesMax,
+    // A request reports the end of a transaction, and aborts one that holds too much memory.
+    guard transaction.end == nil, !transaction.isCommitting, !coordinator.isOverMemory,
+      transaction.writtenBytes + bytes <= lane.settings.transactions.writtenBytesMax,
       !coordinator.isBufferFull(transaction, adding: bytes + WriteBuffer.entryBytes),
       !transaction.hasStoredLocks || transaction.buffer.canWrite(key)
     else { return false }

@@ -28,8 +28,6 @@ struct LockGroup {
 
   /// Groups the first calls. Returns nil unless at least two of them fit, and one of these needs a lock from a shard.
   init?(_ candidates: ArraySlice<SessionCall>, in transaction: Transaction, _ client: ShardClient, _ lane: Lane) {
-    // A transaction with intents checks after each read that it has not been aborted.
-    guard transaction.end == nil, transaction.anchor == nil, !transaction.mustSpillLocks else { return nil }
     for call in candidates { guard add(call, in: transaction, client, lane) else { break } }
     guard calls.count > 1, requestsLock else { return nil }
   }

@@ -449,7 +449,8 @@ final class SessionCalls {
       }
       return true
     }
-    guard !coordinator.isOverMemory, let transaction = slot.transaction,
+    guard let transaction = slot.transaction,
+      LockPath.groupedRequest.refusal(for: LockerState(transaction, coordinator)) == nil,
       let group = LockGroup(calls, in: transaction, client, lane)
     else { return false }
     waitForLocks(in: transaction, limits) { [coordinator] (result: Result<[[UInt8]: RowState], SessionFailure>) in

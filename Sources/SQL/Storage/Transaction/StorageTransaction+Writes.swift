@@ -164,23 +164,34 @@ extension StorageTransaction {
 
   // MARK: - Deferred locks
 
-  /// Whether `deferLocks` may succeed. It is false as long as all locks have been direct calls.
+  private var timingFacts: LockTiming.Facts {
+    var facts = LockTiming.Facts()
+    facts.wasLastLockRequested = locksByRequest
+    facts.wasAnyLockRequested = state.hasLockedByRequest
+    facts.isReadCommitted = isolation == .readCommitted
+    facts.hasBegun = beginTimestamp != nil
+    facts.isPartOfRowAPITransaction = outer != nil
+    facts.hasTemporaryRows = session.hasTemporaryRows
+    facts.hasUnsentSavepoint = hasUnsentSavepoint
+    facts.hasUnsentCalls = !isUsable || !deferred.isEmpty || boundaries.areUnsent || state.hasPostponedCalls
+    if hasPreconditions { facts.preconditions = .other }
+    if preconditions.count == 1, case .expect(_, _, .locked(.share)) = preconditions[0] {
+      facts.preconditions = .tableLock
+    }
+    return facts
+  }
+
+  /// The first conditions of `LockTiming.deferred`. A transaction whose locks are all direct calls tests no others.
   @inline(__always) package var mayDeferLocks: Bool { state.hasLockedByRequest && isolation == .readCommitted }
 
   /// Leaves the locks of new keys to the commit, as `LocalWrites.deferLocks` does. Returns false if the caller has to lock them.
   ///
   /// - Parameter needed: What the foreign keys of the rows are going to lock. Its `owners` must be set unless the keys are row IDs.
   package func deferLocks(on keys: [[UInt8]], _ needed: Prefetch) -> Bool {
-    guard needed.descriptors.isEmpty, allowsDirectWrites, outer == nil, !boundaries.areUnsent, !hasUnsentSavepoint,
-      !state.hasPostponedCalls, !session.hasTemporaryRows, let local = session.local
+    guard needed.descriptors.isEmpty, LockTiming.deferred.refusal(for: timingFacts) == nil, let local = session.local
     else { return false }
     var rows = NewRows(keys: keys, parents: needed.parents, owners: needed.owners ?? 0..<0)
-    if hasPreconditions {
-      guard preconditions.count == 1, case .expect(let key, let row, .locked(.share)) = preconditions[0] else {
-        return false
-      }
-      rows.tableLock = (key, row)
-    }
+    if case .expect(let key, let row, _)? = preconditions.first { rows.tableLock = (key, row) }
     guard local.deferLocks(on: rows, in: slot) else { return false }
     if hasPreconditions { preconditions = [] }
     for key in needed.parents { prefetched.addParent(key) }
@@ -194,14 +205,11 @@ extension StorageTransaction {
   @inline(__always) package var hasPendingLocks: Bool { if case .locksPending = state.status { true } else { false } }
 
   /// Whether `lockLater` is possible and is likely to save a round trip.
-  package var mayLockLater: Bool {
-    locksByRequest && isolation == .readCommitted && beginTimestamp != nil && outer == nil && !hasPreconditions
-      && !session.hasTemporaryRows
-  }
+  package var mayLockLater: Bool { LockTiming.pending.refusal(for: timingFacts) == nil }
 
   /// Adds to the `PendingLocks`. Returns false if the caller has to lock the rows itself.
   package func lockLater(_ locks: [PendingLock], as purpose: PendingLock.Purpose) throws -> Bool {
-    guard mayLockLater, !hasUnsentSavepoint else { return false }
+    guard mayLockLater else { return false }
     if case .locksPending(let pending) = state.status { return pending.add(locks, as: purpose) }
     if hasPendingCalls { try execute([]) }
     let pending = PendingLocks()
