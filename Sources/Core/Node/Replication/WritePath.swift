@@ -93,8 +93,7 @@ final class WritePath {
       replica.machine.fence(of: table.id) != .open
     {
       // The request may be valid for the table's descriptor, which can have other names and defaults.
-      let problem = Problem(.tableNotFound, "The table's definition has changed, and nothing was executed: retry.")
-      router.finish(handle, Reply(problem))
+      router.finish(handle, Reply(.behindFence(nothingWas: "executed")))
       return true
     }
     guard rejection.code == .tableNotFound, replica !== lane.system else { return false }

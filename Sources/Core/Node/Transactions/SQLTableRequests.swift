@@ -3,10 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Passes the calls of the row API that need a session to the driver, and returns its replies (Docs/Decisions/0055 and 0173).
-///
-/// These are the changes of definitions, and the calls whose table is not the name of typed storage or is behind a fence. The driver's
-/// reply is final.
+/// Passes the calls of the row API that need a session to the driver, and returns its replies, which are final. `CallPath` chooses them.
 final class SQLTableRequests {
   private let lane: Lane
   private let router: RequestRouter
@@ -18,67 +15,15 @@ final class SQLTableRequests {
     (self.lane, self.router, self.client) = (lane, router, client)
   }
 
-  private var hasSQLTables: Bool { lane.catalog.table(named: KeyValueTable.catalogName) != nil }
-
-  /// Returns whether an operation needs a session. A batch can also turn out to need one for a later table.
+  /// Returns whether an operation needs a session.
   func concernsSQL(_ operation: Operation) -> Bool {
-    guard lane.settings.servesSQLTables else { return false }
-    func isUnknown(_ name: String) -> Bool { lane.catalog.table(named: name) == nil && hasSQLTables }
-    if lane.catalog.hasFenceMarkers, lane.catalog.fenceCovers(operation) { return true }
-    switch operation {
-    case .scoped(let scope, let inner): return scope != .storage && !inner.isTransactionCall
-    case .alterTable, .compute, .idempotent(_, .compute): return true
-    case .clientLease: return lane.catalog.table(named: ClientLeaseTable.name) == nil
-    case _ where operation.scansIndex: return true
-    case .snapshot(_, let read), .follower(let read): return concernsSQL(read)
-    case .listTables: return hasSQLTables
-    case .createTable: return operation.createdTable == nil || hasSQLTables || lane.catalog.clusterVersion >= .third
-    case .dropTable(let name) where lane.catalog.clusterVersion >= .third:
-      return hasSQLTables && lane.catalog.table(named: name)?.id.isSystem != true
-    case .describeTable(let name): return isUnknown(name) || hasOtherReplicas(name)
-    case .dropTable(let name): return isUnknown(name)
-    case .feed(.subscribe(_, let name?, _)): return isUnknown(name) || mayBeRenamed(name)
-    // A feed of all tables may meet the first table of SQL at any time. A dropped table's name is unknown.
-    case .feed(.open(let options)):
-      // A table of SQL may have had the name at the cursor.
-      if options.after != nil, hasSQLTables { return true }
-      return options.table.map {
-        isUnknown($0) || mayBeRenamed($0) || $0.utf8.starts(with: KeyValueTable.namePrefix.utf8)
-      } ?? true
-    case .feed(.next(let cursor)):
-      if needsDescriptor(cursor) { return true }
-      return cursor.table.flatMap(lane.catalog.table)?.name.utf8.starts(with: KeyValueTable.namePrefix.utf8) ?? true
-    case .lookups(let lookups): return lookups.contains(where: concernsSQL)
-    default: return operation.namesTables && hasSQLTables && lane.catalog.table(of: operation) == nil
-    }
-  }
-
-  private var hasDescriptors: Bool { lane.catalog.clusterVersion >= .third && hasSQLTables }
-
-  /// Whether the stored description of a table in named storage would not show its number of replicas.
-  private func hasOtherReplicas(_ name: String) -> Bool {
-    guard hasDescriptors, let table = lane.catalog.table(named: name)?.description, !table.id.isSystem,
-      !name.utf8.starts(with: KeyValueTable.namePrefix.utf8)
-    else { return false }
-    return ReplicaCounts(lane.catalog).overrides(table)
-  }
-
-  /// No shard checks a fence for a feed, and this node may not have the marker yet.
-  private func mayBeRenamed(_ name: String) -> Bool {
-    hasDescriptors && lane.catalog.table(named: name)?.id.isSystem != true
-  }
-
-  /// Whether the table of a feed may have other names than its storage, or may have been rewritten.
-  private func needsDescriptor(_ cursor: FeedCursor) -> Bool {
-    guard let table = cursor.table.flatMap(lane.catalog.table), hasDescriptors else { return false }
-    return lane.catalog.table(named: table.name)?.id != table.id
-      || lane.catalog.fenceMarkers.level(of: table.name) == .all
+    lane.settings.servesSQLTables && CallPath.refusalOfNode(for: operation, in: lane.catalog) != nil
   }
 
   /// Passes on a page of a client's feed if its table has changed while the call was waiting. Returns whether it has.
   func takeOver(_ handle: RequestHandle, page: FeedPage) -> Bool {
     guard lane.settings.servesSQLTables, let request = router.requests[handle], case .client = request.origin,
-      !request.rewrites.contains(.removedStorageScope), needsDescriptor(page.cursor)
+      !request.rewrites.contains(.removedStorageScope), lane.catalog.needsDescriptor(page.cursor)
     else { return false }
     var cursor = page.cursor
     cursor.backlog = page
@@ -91,29 +36,23 @@ final class SQLTableRequests {
   /// Returns whether a call has failed for a table that SQL may have: a later table of a batch, or one that has just been
   /// fenced or rewritten. A batch can also have an operation that only a session knows.
   func mayConcernSQL(_ reply: Reply, to operation: Operation) -> Bool {
-    lacksTable(reply) && hasSQLTables || lacksOperation(reply, to: operation)
-  }
-
-  private func lacksOperation(_ reply: Reply, to operation: Operation) -> Bool {
-    reply.problem?.code == .invalidArgument && lane.settings.servesSQLTables && operation.isComputedBatch
-  }
-
-  private func lacksTable(_ reply: Reply) -> Bool {
-    reply.problem?.code == .tableNotFound && !reply.isReplayed && lane.settings.servesSQLTables
+    guard lane.settings.servesSQLTables, let refusal = CallPath.refusalOfNode(after: reply, to: operation) else {
+      return false
+    }
+    return refusal != .unknownTable || lane.catalog.hasSQLTables
   }
 
   /// Passes on a client's request if it may have failed only because it concerns SQL. Returns whether it has.
   @inline(never) func takeOver(_ handle: RequestHandle, after reply: Reply) -> Bool {
-    guard lacksTable(reply) || reply.problem?.code == .invalidArgument, let request = router.requests[handle],
+    // Most failures are final, and a request is expensive to copy.
+    guard reply.problem?.mayNeedSession == true || reply.problem?.code == .invalidArgument,
+      lane.settings.servesSQLTables,
+      let request = router.requests[handle],
       case .client = request.origin, request.operation.namesTables || request.operation.table != nil,
-      !request.rewrites.contains(.removedStorageScope)
+      !request.rewrites.contains(.removedStorageScope),
+      let refusal = CallPath.refusalOfNode(after: reply, to: request.operation)
     else { return false }
-    if lacksOperation(reply, to: request.operation) {
-      run(handle)
-      return true
-    }
-    guard lacksTable(reply) else { return false }
-    guard !hasSQLTables else {
+    if refusal != .unknownTable || lane.catalog.hasSQLTables {
       run(handle)
       return true
     }
@@ -121,7 +60,11 @@ final class SQLTableRequests {
     let known = request.operation.table.flatMap(lane.catalog.table(named:)) ?? lane.catalog.table(of: request.operation)
     guard known != nil, router.detach(handle) != nil else { return false }
     client.refreshCatalog(until: request.deadline) { [self] problem in
-      if hasSQLTables { run(handle) } else { router.finish(handle, problem.map(Reply.init) ?? reply, isFinal: true) }
+      if lane.catalog.hasSQLTables {
+        run(handle)
+      } else {
+        router.finish(handle, problem.map(Reply.init) ?? reply, isFinal: true)
+      }
     }
     return true
   }

@@ -191,7 +191,8 @@ final class RowCall {
     let required = table.requiredFence(catalog.context)
     if marked > required { node.requestLowering(ofFence: table.storage) }
     let readsRows = request.operation.namesTables && !request.operation.isWrite
-    return !hasMetFence && marked != .all && (required == .open || required == .writes && readsRows)
+    return CallPath.refusalOfNode(behind: marked, required: required, onlyReads: readsRows, wasRefused: hasMetFence)
+      == nil
   }
 
   /// Waits until dropped storage has released its name, or the call's time is over. The node delays any request for it until then.

@@ -94,7 +94,7 @@ package final class TableService {
   private func passToNode(_ call: RowCall) throws -> Reply {
     while true {
       let passed = try call.passToNode(call.request.operation)
-      guard passed.problem?.code == .tableNotFound else { return passed }
+      guard passed.problem?.mayNeedSession == true else { return passed }
       call.noteRejection()
       try session.node.perform(.refreshDirectory)
       do { return try reply(to: call) } catch is NoSQLTable {}

@@ -73,7 +73,7 @@ final class RequestSubmitter {
     admission.setScanClaimant(identities.claimant(view, connection), slot: connection.slot)
   }
 
-  /// Offers a request that may be for a table of SQL as a direct call (Docs/Decisions/0096).
+  /// Offers a request that may be for a table of SQL as a direct call. The first line only saves asking `CallPath`.
   @inline(__always) private func isTakenBySQL(_ request: Request, isAdministrator: Bool) -> Bool {
     if case .scoped = request.operation {} else if !isAdministrator { return false }
     return sql.takeDirectCall(request, isAdministrator: isAdministrator)

@@ -62,18 +62,12 @@ final class DirectTableCalls: @unchecked Sendable {
     work = sessions.scheduler.queue.work
   }
 
-  /// The request must have a scope, or be the administrator's. Returns false if the caller must pass it to the node.
+  /// Returns false if the caller must pass the request to the node.
   func take(_ request: Request, isAdministrator: Bool) -> Bool {
-    if case .scoped(let scope, let operation) = request.operation {
-      guard scope.database == nil, scope.lease == nil, scope != .storage, scope.user != nil || isAdministrator,
-        DirectTableService.table(of: operation) != nil
-      else { return false }
-    } else {
-      guard let name = DirectTableService.table(of: request.operation), !access.isServedByNode(name) else {
-        return false
-      }
-    }
-    guard request.trace == nil, !availability.isDraining, let fiber = fiber ?? start() else { return false }
+    let refusal = CallPath.refusalOfDirect(
+      for: request, isAdministrator: isAdministrator, firstTable: DirectTableService.table(of:)
+    ) { access.isServedByNode($0) }
+    guard refusal == nil, !availability.isDraining, let fiber = fiber ?? start() else { return false }
     waiting.append(Call(request, isAdministrator: isAdministrator))
     fiber.signal()
     return true
