@@ -38,22 +38,7 @@ extension StorageTransaction {
     }
     locksByRequest = true
     state.hasLockedByRequest = true
-    return try request(lock, on: key)
-  }
-
-  /// Usually nothing but table locks has to precede the call, and the general `execute` would only find that out.
-  @inline(never) private func request(_ lock: SessionLock, on key: [UInt8]) throws -> [UInt8]? {
-    guard allowsDirectWrites, isolation == .readCommitted, !state.hasPostponedCalls, !boundaries.areUnsent,
-      localSnapshot == nil, footprint == nil, session.local != nil, preconditions.allSatisfy({ $0.locks })
-    else { return try rows([key]) { .lock($0, lock) }[0] }
-    let count = preconditions.count
-    var request = SessionRequest(slot, preconditions + [.lock([key], lock)])
-    request.command = boundaries.command
-    state.hasReleasedSnapshots = false
-    let reply = session.send(request)
-    if count > 0, reply.results.count >= count { preconditions = [] }
-    if let failure = reply.failure { throw session.error(for: failure) }
-    return reply.results[count].rows[0]
+    return try rows([key]) { .lock($0, lock) }[0]
   }
 
   /// Locks rows and returns their latest versions.
