@@ -74,11 +74,19 @@ extension CatalogSnapshot {
     return result
   }
 
-  /// Returns the OIDs that an object's dependencies have in this cluster.
-  func dependencies(of object: CatalogObject) -> [OID] {
-    if let routine = object.routine { return rebound(routine).dependencies }
-    return object.dependencies(withQuery: object.view.map { rebound($0) })
+  func rebound(_ entry: CatalogEntry) -> CatalogEntry {
+    switch entry {
+    case .view(let view): return .view(rebound(view))
+    case .routine(let routine): return .routine(rebound(routine))
+    case .table(var table):
+      if let view = table.definingView { table.setQuery(from: rebound(view)) }
+      return .table(table)
+    default: return entry
+    }
   }
+
+  /// Returns the OIDs that an object's dependencies have in this cluster.
+  func dependencies(of object: CatalogObject) -> [OID] { rebound(object.entry).dependencies }
 
   /// Returns the objects that depend on an OID of this cluster, sorted by their own.
   func dependents(of oid: OID) -> [CatalogObject] {
@@ -99,16 +107,7 @@ extension CatalogSnapshot {
   package func entries(dependingOnImplicit table: OID) -> [CatalogEntry] {
     var seen: Set<OID> = []
     let objects = (table..<table + 3).flatMap(dependents).filter { seen.insert($0.oid).inserted }
-    return objects.sorted { $0.oid < $1.oid }.map { object in
-      switch object.entry {
-      case .view(let view): return .view(rebound(view))
-      case .routine(let routine): return .routine(rebound(routine))
-      case .table(var other):
-        if let view = other.definingView { other.setQuery(from: rebound(view)) }
-        return .table(other)
-      default: return object.entry
-      }
-    }
+    return objects.sorted { $0.oid < $1.oid }.map { rebound($0.entry) }
   }
 }
 

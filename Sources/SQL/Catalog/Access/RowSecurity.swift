@@ -62,10 +62,6 @@ package struct RowPolicy: Codable, Sendable {
   /// The OIDs of the relations, types, routines and primary keys on which the policy depends. Some may be repeated.
   package var usedObjects: [OID] { references.map { $0.oid } + conditions.flatMap { $0.primaryKeys } }
 
-  package func uses(column: UInt16, of table: OID) -> Bool {
-    references.contains { $0.oid == table && $0.usedColumns.contains(column) }
-  }
-
   package func mappingOIDs(_ map: (OID) -> OID) -> RowPolicy {
     var copy = self
     copy.oid = map(oid)

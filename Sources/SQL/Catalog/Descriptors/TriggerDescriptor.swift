@@ -129,10 +129,4 @@ extension CatalogSnapshot {
     guard let relation = stored.index.table(withPart: oid)?.relations.first else { return nil }
     return relation.triggers.contains { $0.oid == oid } ? relation : nil
   }
-
-  /// Returns the tables and views that have a trigger which uses an object.
-  package func relations(withTriggersUsing oid: OID) -> [Relation] {
-    let dependents: [Relation] = stored.index.members(of: .dependents(of: oid)).compactMap { $0.relations.first }
-    return dependents.filter { $0.triggers.contains { $0.usedObjects.contains(oid) } }
-  }
 }

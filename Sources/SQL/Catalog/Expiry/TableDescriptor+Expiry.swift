@@ -5,6 +5,9 @@ import FSSQLTypes
 // Invariant: a table that stores rows has an `expiryIndex` for each of its `expiryColumns` at the end of every statement.
 
 extension TableDescriptor {
+  /// The storage parameter that names the `expiryColumn`.
+  package static let expiryParameter = "expiry_column"
+
   /// Returns an index whose first entries are those of the rows with the earliest times in a column.
   package func expiryIndex(on column: UInt16) -> IndexDescriptor? { indexes.first { $0.isInOrder(of: column) } }
 

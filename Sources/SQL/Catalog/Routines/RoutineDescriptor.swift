@@ -144,11 +144,6 @@ extension RoutineDescriptor {
     return providers.compactMap { $0 }.filter { $0 >= 16_384 } + usedObjects
   }
 
-  /// Whether the standard body uses a column.
-  package func uses(column: UInt16, of table: OID) -> Bool {
-    references.contains { $0.oid == table && $0.usedColumns.contains(column) }
-  }
-
   /// A standard body keeps the meaning of its names in the same way as a view. It has no owner whose rights would apply.
   package var body: ViewDescriptor {
     ViewDescriptor(

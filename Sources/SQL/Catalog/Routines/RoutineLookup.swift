@@ -35,13 +35,6 @@ extension CatalogSnapshot {
     dependents(of: oid).compactMap(\.routine).map { rebound(withSystemTypes($0)) }
   }
 
-  /// Returns the routines whose standard bodies use a column.
-  package func routines(usingColumn id: UInt16, of table: OID) -> [RoutineDescriptor] {
-    routines(using: table).filter { $0.uses(column: id, of: table) }
-  }
-
-  package func hasDependents(_ oid: OID) -> Bool { !stored.index.members(of: .dependents(of: oid)).isEmpty }
-
   /// Returns the routine that has the schema, the name and the input types of another.
   package func routine(like other: RoutineDescriptor) -> RoutineDescriptor? {
     routines(named: other.name).first { $0.schema == other.schema && $0.inputOIDs == other.inputOIDs }

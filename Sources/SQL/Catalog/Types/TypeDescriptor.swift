@@ -59,10 +59,6 @@ package struct TypeDescriptor: Codable, Sendable {
   /// The OID of a composite type's row in `pg_class`.
   package var relationOID: OID { oid + 2 }
   package var storedExpressions: [StoredExpression] { columns.compactMap(\.defaultValue) + checks.map(\.expression) }
-  /// The OIDs of the objects that the definition uses. Some may be repeated.
-  package var dependencies: [OID] {
-    usedFunctions + columns.flatMap(\.typeAndCollation) + storedExpressions.flatMap(\.objects)
-  }
   package var usedFunctions: [OID] { range?.difference.map { $0 >= 16_384 ? [$0] : [] } ?? [] }
 
   /// The table in whose scope the stored expressions are bound.

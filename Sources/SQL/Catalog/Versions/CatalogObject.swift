@@ -89,44 +89,11 @@ final class CatalogObject: Sendable {
   }
 
   private var policies: [RowPolicy] { table?.rowSecurity.policies ?? [] }
-  private var objectsOfPolicies: [OID] { policies.flatMap { $0.usedObjects }.filter { $0 != oid } }
 
   private var triggers: [TriggerDescriptor] { relations.first?.triggers ?? [] }
 
-  /// The OIDs of the relations, types and constraints on which the object depends. Some may be repeated.
-  var dependencies: [OID] { dependencies(withQuery: view) }
-
-  /// `query` is `view`, possibly with other OIDs for its implicit tables.
-  func dependencies(withQuery query: ViewDescriptor?) -> [OID] {
-    guard let query else { return dependenciesOutsideQuery + (table?.ofType.map { [$0] } ?? []) }
-    return query.dependencies + query.primaryKeys + dependenciesOutsideQuery
-  }
-
-  private var dependenciesOutsideQuery: [OID] {
-    ownDependencies + objectsOfPolicies + triggers.flatMap { $0.usedObjects } + partitioningDependencies
-      + (table?.parents ?? [])
-  }
-
-  private var partitioningDependencies: [OID] {
-    let collations: [OID] = table?.partitionKey?.asIndex.extensionOIDs ?? []
-    return table?.partitionOf.map { collations + [$0.parent] } ?? collations
-  }
-
-  private var ownDependencies: [OID] {
-    switch entry {
-    case .table(let table):
-      let indexes: [IndexDescriptor] = table.partitionKey.map { table.indexes + [$0.asIndex] } ?? table.indexes
-      let types: [OID] = table.columns.flatMap { $0.typeAndCollation } + indexes.flatMap { $0.extensionOIDs }
-      return types + table.storedExpressions.flatMap(\.objects) + table.foreignKeys.map(\.parent)
-    case .view(let view): return view.objectsOfDefaults + (view.extensionOID.map { [$0] } ?? [])
-    case .type(let type): return type.dependencies
-    case .routine(let routine): return routine.dependencies
-    case .addOn(let addOn): return addOn.dependencies + (addOn.contents?.members ?? [])
-    case .publication(let publication): return publication.schemas.map { $0.schema }
-    case .sequence(let sequence): return sequence.column.map { [$0.table] } ?? []
-    default: return []
-    }
-  }
+  /// See `CatalogEntry.dependencies`.
+  var dependencies: [OID] { entry.dependencies }
 
   /// The types whose definitions the object includes. It is decoded again when one of them changes.
   var usedTypes: [SQLType] {
@@ -162,7 +129,6 @@ final class CatalogObject: Sendable {
       groups += (table.constraintNames + [table.storage] + table.indexes.compactMap(\.storage)).map(ObjectGroup.named)
       if let link = table.partitionOf { groups.append(.partitions(of: link.parent)) }
       if table.partitionOf != nil, table.isHashed { groups.append(.hashedPartitions) }
-      for membership in table.publications { groups.append(.dependents(of: membership.publication)) }
       if table.conversion != nil { groups.append(.convertedTables) }
       if !table.rowSecurity.isUnused { groups.append(.securedTables) }
       if table.expiryColumn != nil || table.isExpiryPaused { groups.append(.tablesWithExpiry) }

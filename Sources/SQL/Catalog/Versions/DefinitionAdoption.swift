@@ -116,7 +116,7 @@ package struct DefinitionAdoption {
     let schemas = [object.relations.first?.identity.schema, object.type?.schema, object.routine?.schema]
     let newSchemas = schemas.compactMap(\.self).filter { known.index[$0] == nil && latest.index[$0] != nil }
     let used = (object.dependencies + (object.table?.referencedBy ?? [])).filter { oid in
-      guard let other = latest.index[oid] else { return false }
+      guard let other = latest.index[oid], other.publication == nil else { return false }
       guard let old = known.index[oid]?.table, let new = other.table else { return true }
       return old.foreignKeys.json != new.foreignKeys.json || old.referencedBy != new.referencedBy
     }

@@ -58,17 +58,7 @@ struct RowPolicyEditor {
     }
   }
 
-  /// Drops the policies that use an object, or one of its columns, unless their tables are `dropped` too. The description of each
-  /// is first passed to `cascade`.
-  func dropPolicies(
-    using oid: OID, column: UInt16? = nil, outside dropped: Set<OID> = [], cascade: (String) throws -> Void
-  ) throws {
-    for (policy, table) in editor.names.catalog.policies(using: oid) where !dropped.contains(table.oid) {
-      if let column, !policy.uses(column: column, of: oid) { continue }
-      try cascade("policy \(policy.name) on table \(table.name)")
-      try replace(policy.oid, of: table.oid, with: nil)
-    }
-  }
+  func drop(_ policy: OID, of table: OID) throws { try replace(policy, of: table, with: nil) }
 
   /// Removes roles from all policies, and drops those that have no other role.
   func remove(roles: [String]) throws {

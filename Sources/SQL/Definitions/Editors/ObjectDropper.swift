@@ -1,3 +1,4 @@
+import FSAPI
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
@@ -5,7 +6,8 @@ import FSSQLTypes
 
 /// Drops objects, columns and constraints. Whatever depends on them is dropped too with CASCADE, and is an error without.
 ///
-/// An object is locked before its dependents are looked up, so no new one can appear.
+/// Each drop asks the graph of dependencies what else has to go. An object is locked before its dependents are looked up, so no new one
+/// can appear.
 struct ObjectDropper {
   private let editor: SchemaEditor
   private let cascades: Bool
@@ -52,122 +54,62 @@ struct ObjectDropper {
     try remove(oids)
   }
 
-  /// Throws 2BP01 unless the drop cascades.
-  private func cascade(to dependent: String, from object: String) throws {
-    guard cascades else {
-      throw SQLError(
-        .dependentObjectsStillExist, "cannot drop \(object) because other objects depend on it",
-        detail: "\(dependent) depends on \(object)",
-        hint: "Use DROP ... CASCADE to drop the dependent objects too.")
-    }
-    if !isSilent { editor.notices.add("drop cascades to \(dependent)") }
-  }
+  // MARK: - Whole objects
 
-  func describe(_ oid: OID) -> String {
-    if let schema = catalog.schema(oid) { return "schema \(schema.name)" }
-    if let addOn = catalog.addOn(oid) { return "\(addOn.kind.rawValue) \(editor.names.displayName(addOn))" }
-    return catalog.relation(oid).map { "\($0.kind.rawValue) \(editor.names.displayName($0))" }
-      ?? catalog.routine(oid).map { "function " + editor.names.signature($0) }
-      ?? "type \(catalog.type(oid)?.displayName ?? "")"
-  }
-
-  /// Removes tables, views, sequences and types. For a schema or an index, it removes only the definitions that name it in a constant.
+  /// Removes tables, views, sequences, types, routines and add-ons. For a schema or an index, it removes only the definitions that name it.
   func remove(_ roots: [OID]) throws {
+    let (oids, memberSchemas) = try lockDroppedObjects(roots)
+    let dropped = Set(oids)
+    for oid in oids { try removeFromParent(oid, outside: dropped) }
+    for oid in oids {
+      if let relation = catalog.relation(oid) {
+        try editor.transaction.triggers.checkHasNoEvents(relation, command: "DROP")
+      }
+      try dropDependents(of: .object(oid), as: describe(oid), outside: dropped)
+    }
+    try delete(oids.filter { catalog.relation($0)?.kind != .index && catalog.schema($0) == nil })
+    for schema in memberSchemas {
+      try editor.lock([.name(schema: 0, schema.name), .object(schema.oid)])
+      try catalog.schema(schema.oid).map(dropSchema)
+    }
+  }
+
+  /// Locks the roots and all whole objects that have to go with them. The schemas that belong to an extension are returned separately.
+  private func lockDroppedObjects(_ roots: [OID]) throws -> (objects: [OID], memberSchemas: [SchemaDescriptor]) {
     var oids = roots
-    var dropped = Set(roots)
-    // A part of one root can depend on another root, as a multirange's constructor does on its range type.
-    oids += roots.flatMap { catalog.parts(ofType: $0) }.filter { dropped.insert($0).inserted }
+    var known = Set(roots)
     var memberSchemas: [SchemaDescriptor] = []
+    // A part of one root can depend on another root, as a multirange's constructor does on its range type.
+    oids += roots.flatMap { catalog.parts(ofType: $0) }.filter { known.insert($0).inserted }
     var position = 0
     while position < oids.count {
       let oid = oids[position]
       try editor.lock([.object(oid)])
       if let registered = registeredTable(replacing: oid) {
         oids[position] = registered
-        dropped.insert(registered)
+        known.insert(registered)
         continue
       }
-      oids += catalog.sequences(ownedBy: oid).map(\.oid).filter { dropped.insert($0).inserted }
+      position += 1
+      let members = catalog.members(ofExtension: oid).filter { !known.contains($0) }
+      memberSchemas += members.compactMap(catalog.schema(_:))
       let indexes: [OID] = catalog.stored.table(oid)?.allIndexes.map { $0.oid } ?? []
-      oids += indexes.filter { catalog.stored.hasDependents($0) && dropped.insert($0).inserted }
-      oids += catalog.stored.partitions(of: oid).map { $0.oid }.filter { dropped.insert($0).inserted }
-      for table in catalog.tables(using: oid)
-      where table.isPartitioned(using: oid) && dropped.insert(table.oid).inserted {
-        try cascade(to: describe(table.oid), from: describe(oid))
-        oids.append(table.oid)
-      }
-      for child in catalog.table(oid)?.children ?? [] where dropped.insert(child).inserted {
-        try cascade(to: describe(child), from: describe(oid))
-        oids.append(child)
-      }
-      oids += catalog.statisticsObjects(of: oid).map { $0.object.oid }.filter { dropped.insert($0).inserted }
-      for member in catalog.members(ofExtension: oid) where !dropped.contains(member) {
-        if let schema = catalog.schema(member) {
-          memberSchemas.append(schema)
-        } else {
-          dropped.insert(member)
-          oids.append(member)
-        }
-      }
-      oids += catalog.parts(ofType: oid).filter { dropped.insert($0).inserted }
-      if let whole = catalog.owningType(of: oid), dropped.insert(whole).inserted {
+      let parts: [OID] = members.filter { catalog.schema($0) == nil } + catalog.parts(ofType: oid)
+      oids += (parts + indexes.filter(catalog.stored.hasDependents)).filter { known.insert($0).inserted }
+      // A part can only be dropped with the whole.
+      for case let whole? in [catalog.owningType(of: oid), catalog.owningExtension(of: oid)]
+      where known.insert(whole).inserted {
         try cascade(to: describe(whole), from: describe(oid))
         oids.append(whole)
       }
-      let addOns: [OID?] = catalog.addOns(using: oid).map { $0.oid } + [catalog.owningExtension(of: oid)]
-      for case let addOn? in addOns where dropped.insert(addOn).inserted {
-        try cascade(to: describe(addOn), from: describe(oid))
-        oids.append(addOn)
-      }
-      for view in catalog.views(using: oid) where dropped.insert(view.oid).inserted {
-        try cascade(to: describe(view.oid), from: describe(oid))
-        oids.append(view.oid)
-      }
-      for table in catalog.tables(using: oid) where table.ofType == oid && dropped.insert(table.oid).inserted {
-        try cascade(to: describe(table.oid), from: describe(oid))
-        oids.append(table.oid)
-      }
-      for routine in catalog.routines(using: oid) where dropped.insert(routine.oid).inserted {
-        try cascade(to: describe(routine.oid), from: describe(oid))
-        oids.append(routine.oid)
-      }
-      for domain in catalog.types(using: oid) where domain.requires(oid) && dropped.insert(domain.oid).inserted {
-        try cascade(to: describe(domain.oid), from: describe(oid))
-        oids.append(domain.oid)
-      }
-      position += 1
-    }
-    for oid in oids { try removeFromParent(oid, outside: dropped) }
-    for oid in oids { try removeUses(of: oid, outside: dropped) }
-    oids.removeAll { catalog.relation($0)?.kind == .index }
-    for oid in oids {
-      try catalog.relation(oid).map { try editor.objectAccess.dropped(editor.access.securable($0)) }
-      try catalog.routine(oid).map { try editor.objectAccess.dropped(RoutineEditor(editor).securable($0)) }
-      try catalog.type(oid)?.definition.map {
-        try editor.objectAccess.dropped(TypeEditor(editor).securable($0))
-      }
-      switch catalog.relation(oid) {
-      case .table(let table)?:
-        for key in table.foreignKeys where !dropped.contains(key.parent) && key.inheritedFrom == nil {
-          try editor.updateTable(key.parent) { $0.referencedBy.removeAll { $0 == oid } }
-        }
-        if !table.isImplicit { try editor.retireStorage(of: table) }
-        if table.hasNamedStorage { try NamedStorageEditor(editor).drop(table) }
-      case .sequence(let sequence)?: try editor.write(.claim(sequence.counter), nil)
-      default: break
+      for dependency in catalog.dependencies(on: .object(oid)) where dependency.dependent.isWholeObject {
+        let other = dependency.dependent.object
+        guard known.insert(other).inserted else { continue }
+        if dependency.kind != .automatic { try cascade(to: describe(other), from: describe(oid)) }
+        oids.append(other)
       }
     }
-    // A table may have been analyzed since an old snapshot.
-    let hasOldSnapshot = editor.transaction.storage.isolation != .readCommitted
-    for oid in oids where catalog.schema(oid) == nil {
-      if hasOldSnapshot || catalog.stored.statistics(of: oid) != nil { try editor.write(.statistics(oid), nil) }
-      if oid < TableDescriptor.firstImplicitOID { try editor.write(.object(oid), nil) }
-    }
-    try editor.refresh()
-    for schema in memberSchemas {
-      try editor.lock([.name(schema: 0, schema.name), .object(schema.oid)])
-      try catalog.schema(schema.oid).map(dropSchema)
-    }
+    return (oids, memberSchemas)
   }
 
   /// Returns the new OID of an implicit table that was registered while the drop waited for its lock.
@@ -191,69 +133,30 @@ struct ObjectDropper {
     }
   }
 
-  /// Removes the parts of other tables that use an object.
-  private func removeUses(of oid: OID, outside dropped: Set<OID>) throws {
-    let object = describe(oid)
-    for type in catalog.types(using: oid) where !dropped.contains(type.oid) {
-      try TypeEditor(editor).removeUses(of: oid, from: type) { try cascade(to: $0, from: object) }
-    }
-    if let relation = catalog.relation(oid) {
-      try editor.transaction.triggers.checkHasNoEvents(relation, command: "DROP")
-    }
-    for view in catalog.views(withDefaultsUsing: oid) where !dropped.contains(view.oid) {
-      try ViewEditor(editor).removeDefaults(using: oid, of: view.oid) { try cascade(to: $0, from: object) }
-    }
-    try RowPolicyEditor(editor).dropPolicies(using: oid, outside: dropped) { try cascade(to: $0, from: object) }
-    for relation in catalog.relations(withTriggersUsing: oid) where !dropped.contains(relation.identity.oid) {
-      try TriggerEditor(editor).removeTriggers(of: relation.identity.oid) { trigger in
-        guard trigger.usedObjects.contains(oid) else { return false }
-        if trigger.constraint?.referencedTable != oid {
-          try cascade(to: "trigger \(trigger.name) on \(describe(relation.identity.oid))", from: object)
+  /// Deletes the descriptors of objects on which nothing else depends, with their privileges and their storage.
+  private func delete(_ oids: [OID]) throws {
+    for oid in oids {
+      try catalog.relation(oid).map { try editor.objectAccess.dropped(editor.access.securable($0)) }
+      try catalog.routine(oid).map { try editor.objectAccess.dropped(RoutineEditor(editor).securable($0)) }
+      try catalog.type(oid)?.definition.map { try editor.objectAccess.dropped(TypeEditor(editor).securable($0)) }
+      switch catalog.relation(oid) {
+      case .table(let table)?:
+        for key in table.foreignKeys where !oids.contains(key.parent) && key.inheritedFrom == nil {
+          try editor.updateTable(key.parent) { $0.referencedBy.removeAll { $0 == oid } }
         }
-        return true
+        if !table.isImplicit { try editor.retireStorage(of: table) }
+        if table.hasNamedStorage { try NamedStorageEditor(editor).drop(table) }
+      case .sequence(let sequence)?: try editor.write(.claim(sequence.counter), nil)
+      default: break
       }
     }
-    for table in catalog.tables(using: oid) where !dropped.contains(table.oid) {
-      for key in table.foreignKeys where key.parent == oid && key.inheritedFrom == nil {
-        try cascade(to: "constraint \(key.name) on table \(table.name)", from: object)
-        try dropForeignKey(key.oid, of: table.oid)
-      }
-      for column in table.columns
-      where column.generation?.objects.contains(oid) == true || column.typeAndCollation.contains(oid) {
-        try cascade(to: "column \(column.name) of table \(table.name)", from: object)
-        if !column.typeAndCollation.contains(oid) {
-          try InheritanceEditor(editor).checkCascadeCanDrop(column, of: table) { expression, _ in
-            expression.objects.contains(oid)
-          }
-        }
-        try dropColumn(column.name, of: table.oid, ifExists: true)
-      }
-      for index in catalog.table(table.oid)?.indexes ?? [] where index.usedObjects.contains(oid) {
-        try cascade(to: "index \(index.name)", from: object)
-        try removeIndex(index, of: table.oid, as: object)
-      }
-      guard catalog.table(table.oid)?.storedExpressions.contains(where: { $0.objects.contains(oid) }) == true else {
-        continue
-      }
-      try editor.updateTable(table.oid) { try removeExpressions(using: oid, object, from: &$0) }
-      try editor.refresh()
+    // A table may have been analyzed since an old snapshot.
+    let hasOldSnapshot = editor.transaction.storage.isolation != .readCommitted
+    for oid in oids {
+      if hasOldSnapshot || catalog.stored.statistics(of: oid) != nil { try editor.write(.statistics(oid), nil) }
+      if oid < TableDescriptor.firstImplicitOID { try editor.write(.object(oid), nil) }
     }
-  }
-
-  private func removeExpressions(using oid: OID, _ object: String, from table: inout TableDescriptor) throws {
-    for (position, column) in table.columns.enumerated() where column.defaultValue?.objects.contains(oid) == true {
-      guard column.identity == nil else {
-        throw SQLError(
-          .dependentObjectsStillExist,
-          "cannot drop \(object) because column \(column.name) of table \(table.name) requires it")
-      }
-      try cascade(to: "default value for column \(column.name) of table \(table.name)", from: object)
-      table.columns[position].defaultValue = nil
-    }
-    for check in table.checks where check.expression.objects.contains(oid) {
-      try cascade(to: "constraint \(check.name) on table \(table.name)", from: object)
-      table.checks.removeAll { $0.oid == check.oid }
-    }
+    try editor.refresh()
   }
 
   private func dropSchema(_ dropped: SchemaDescriptor) throws {
@@ -267,7 +170,6 @@ struct ObjectDropper {
         from: "schema \(dropped.name)")
     }
     try remove(contents + [dropped.oid])
-    try PublicationEditor(editor).remove(schema: dropped.oid)
     try editor.objectAccess.dropped(editor.access.securable(dropped), schema: dropped.oid)
     var schema = dropped
     schema.isDropped = true
@@ -275,6 +177,76 @@ struct ObjectDropper {
       .object(schema.oid), schema.oid == SchemaDescriptor.standard.oid ? CatalogEntry.schema(schema).json : nil)
     try editor.refresh()
   }
+
+  // MARK: - Dependents
+
+  /// Drops whatever depends on a locked referent, unless it belongs to one of the `dropped` objects. Throws 2BP01.
+  private func dropDependents(of referent: Referent, as description: String, outside dropped: Set<OID> = []) throws {
+    let dependencies = catalog.dependencies(on: referent).filter { !dropped.contains($0.dependent.object) }
+    for dependency in dependencies where dependency.kind == .required || dependency.kind == .normal && !cascades {
+      let dependent = describe(dependency.dependent)
+      guard dependency.kind == .required else { throw Self.needsCascade(to: dependent, from: description) }
+      throw SQLError(.dependentObjectsStillExist, "cannot drop \(description) because \(dependent) requires it")
+    }
+    for dependency in dependencies {
+      try editor.lock([.object(dependency.dependent.object)], SessionLock(editor.schemaLock.mode))
+      // An earlier drop may have removed the dependent, or the holder of the lock may have changed it.
+      guard catalog.has(dependency) else { continue }
+      if dependency.kind == .normal { try cascade(to: describe(dependency.dependent), from: description) }
+      try drop(dependency, as: description)
+    }
+    if !dependencies.isEmpty { try editor.refresh() }
+  }
+
+  /// Drops the dependent of an edge, whose object is locked. `description` names the referent.
+  private func drop(_ dependency: Dependency, as description: String) throws {
+    let oid = dependency.dependent.object
+    switch dependency.dependent.part {
+    case .partitionKey, .partition, .child, .typedTable, .addOn, .view, .routine, .type, .statistics, .ownedSequence:
+      try remove([oid])
+    case .attribute(let id):
+      let name = try TypeEditor(editor).lock(oid).asTable.column(id).name
+      try TypeEditor(editor).dropAttribute(name, of: oid, ifExists: false, cascades: true)
+    case .domainCheck(let check):
+      var domain = try TypeEditor(editor).lock(oid)
+      domain.checks.removeAll { $0.oid == check }
+      try editor.save(.type(domain))
+    case .policy(let policy): try RowPolicyEditor(editor).drop(policy, of: oid)
+    case .trigger(let trigger):
+      guard let relation = catalog.relation(oid) else { preconditionFailure("a trigger belongs to a relation") }
+      try TriggerEditor(editor).save(relation.triggers.filter { $0.oid != trigger }, of: relation)
+    case .foreignKey(let key): try dropForeignKey(key, of: oid)
+    case .column(let id): try dropColumn(editor.lockTable(oid).column(id).name, of: oid, ifExists: false)
+    case .generatedColumn(let id):
+      let table = try editor.lockTable(oid)
+      try InheritanceEditor(editor).checkCascadeCanDrop(table.column(id), of: table, with: dependency.referent)
+      try dropColumn(table.column(id).name, of: oid, ifExists: false)
+    case .parameter: try ExpiryEditor(editor).setColumn(nil, of: oid)
+    case .publishedTable(let member): try editor.updateTable(oid) { $0.publications.removeAll { $0.oid == member } }
+    case .publishedSchema(let member):
+      guard var publication = catalog.stored.publication(oid) else { preconditionFailure("the publication is locked") }
+      publication.schemas.removeAll { $0.oid == member }
+      try editor.save(.publication(publication))
+    case .index(let index), .primaryKey(let index): try removeIndex(index, of: oid, as: description)
+    case .columnDefault(let id): try dropDefault(ofColumn: id, of: oid)
+    case .check(let check): try editor.updateTable(oid) { $0.checks.removeAll { $0.oid == check } }
+    }
+  }
+
+  /// Throws 2BP01 unless the drop cascades.
+  private func cascade(to dependent: String, from object: String) throws {
+    guard cascades else { throw Self.needsCascade(to: dependent, from: object) }
+    if !isSilent { editor.notices.add("drop cascades to \(dependent)") }
+  }
+
+  private static func needsCascade(to dependent: String, from object: String) -> SQLError {
+    SQLError(
+      .dependentObjectsStillExist, "cannot drop \(object) because other objects depend on it",
+      detail: "\(dependent) depends on \(object)", hint: "Use DROP ... CASCADE to drop the dependent objects too.")
+  }
+
+  private func describe(_ oid: OID) -> String { editor.names.describe(object: oid) }
+  private func describe(_ dependent: Dependent) -> String { editor.names.describe(dependent) }
 
   // MARK: - Parts of tables
 
@@ -289,59 +261,27 @@ struct ObjectDropper {
     try editor.objectAccess.dropped(column: id, of: editor.access.securable(.table(table)))
     try editor.updateTable(oid) { try ColumnEditor(editor).remove(id, from: &$0) }
     try editor.refresh()
-    try remove(catalog.sequences(ownedBy: oid).filter { $0.column?.column == id }.map(\.oid))
   }
 
-  /// Drops the views, constraints and indexes that use a column.
+  /// Drops everything that uses a column, but not the column itself.
   func dropDependents(ofColumn name: String, of oid: OID) throws {
-    var table = try editor.lockTable(oid)
+    let table = try editor.lockTable(oid)
     let id = table.columns[try table.position(of: Syntax.Name(name: name))].id
     try table.checkIsOutsidePartitionKey(name)
     try editor.transaction.triggers.checkHasNoEvents(.table(table), command: "ALTER TABLE")
-    for column in table.columns where column.generation?.columns.contains(id) == true {
-      try cascade(to: "column \(column.name) of table \(table.name)", from: "column \(name) of table \(table.name)")
-      try InheritanceEditor(editor).checkCascadeCanDrop(column, of: table) { expression, parent in
-        parent.columns.contains { $0.name == name && expression.columns.contains($0.id) }
-      }
-      try dropColumn(column.name, of: oid, ifExists: false)
-      // That may have removed some of the other dependents.
-      table = try editor.lockTable(oid)
+    try dropDependents(of: .column(id, of: oid), as: "column \(name) of table \(table.name)")
+  }
+
+  private func dropDefault(ofColumn id: UInt16, of oid: OID) throws {
+    if case .view(var view)? = catalog.relation(oid) {
+      view.columns[view.asTable.position(ofColumn: id)].defaultValue = nil
+      return try editor.save(.view(view))
     }
-    if table.expiryColumn == id {
-      try cascade(to: "the expiry of rows in table \(table.name)", from: "column \(name) of table \(table.name)")
-      try ExpiryEditor(editor).setColumn(nil, of: oid)
+    try editor.updateTable(oid) { table in
+      let position = table.position(ofColumn: id)
+      table.columns[position].defaultValue = nil
+      table.columns[position].identity = nil
     }
-    try TriggerEditor(editor).removeTriggers(of: oid) { trigger in
-      guard trigger.usedColumns.contains(id) else { return false }
-      try cascade(to: "trigger \(trigger.name) on table \(table.name)", from: "column \(name) of table \(table.name)")
-      return true
-    }
-    try RowPolicyEditor(editor).dropPolicies(using: oid, column: id) {
-      try cascade(to: $0, from: "column \(name) of table \(table.name)")
-    }
-    for membership in table.publications where membership.usedColumns.contains(id) {
-      let publication: String = catalog.stored.publication(membership.publication)?.name ?? ""
-      try cascade(
-        to: "table \(table.name) in publication \(publication)", from: "column \(name) of table \(table.name)")
-      try editor.updateTable(oid) { $0.publications.removeAll { $0.oid == membership.oid } }
-    }
-    let views = catalog.views(using: oid).filter { $0.uses(column: id, of: oid) }.map(\.oid)
-    for view in views { try cascade(to: describe(view), from: "column \(name) of table \(table.name)") }
-    try remove(views)
-    let others = catalog.routines(usingColumn: id, of: oid).map { $0.oid }
-    for other in others { try cascade(to: describe(other), from: "column \(name) of table \(table.name)") }
-    if !others.isEmpty { try remove(others) }
-    for (object, definition) in catalog.statisticsObjects(of: oid) where definition.usedColumns.contains(id) {
-      try remove([object.oid])
-    }
-    for key in table.foreignKeys where key.columns.contains(id) { try dropForeignKey(key.oid, of: oid) }
-    for index in table.indexes + (table.primaryKey.map { [$0] } ?? []) where index.usedColumns.contains(id) {
-      if index.isExclusion, !index.columns.contains(where: { $0.id == id }), !index.included.contains(id) {
-        try cascade(to: "constraint \(index.name)", from: "column \(name) of table \(table.name)")
-      }
-      try removeIndex(index, of: oid, as: "column \(name) of table \(table.name)")
-    }
-    try editor.updateTable(oid) { $0.checks.removeAll { $0.expression.columns.contains(id) } }
   }
 
   func dropConstraint(_ name: String, of oid: OID, ifExists: Bool) throws {
@@ -349,7 +289,7 @@ struct ObjectDropper {
     if let key = table.foreignKeys.first(where: { $0.name == name }) {
       try dropForeignKey(key.oid, of: oid)
     } else if let index = table.allIndexes.first(where: { $0.name == name && $0.constraint != nil }) {
-      try removeIndex(index, of: oid, as: "constraint \(name) on table \(table.name)")
+      try removeIndex(index.oid, of: oid, as: "constraint \(name) on table \(table.name)")
     } else if table.checks.contains(where: { $0.name == name }) {
       try editor.updateTable(oid) { $0.checks.removeAll { $0.name == name } }
     } else if let trigger = table.triggers.first(where: { $0.constraint?.name == name }) {
@@ -372,36 +312,23 @@ struct ObjectDropper {
         .dependentObjectsStillExist,
         "cannot drop index \(index.name) because constraint \(index.name) on table \(table.name) requires it")
     }
-    try removeIndex(index, of: table.oid, as: "index \(index.name)")
+    try removeIndex(index.oid, of: table.oid, as: "index \(index.name)")
   }
 
   /// The rows are stored by their primary key, so removing it rewrites the table.
-  private func removeIndex(_ index: IndexDescriptor, of oid: OID, as object: String) throws {
-    // A cascade may have reached the index on another path.
-    guard try editor.lockTable(oid).allIndexes.contains(where: { $0.oid == index.oid }) else { return }
-    if catalog.stored.hasDependents(index.oid) { try remove([index.oid]) }
-    for (child, key) in catalog.references(to: try editor.lockTable(oid)) where key.parentIndex == index.oid {
-      try cascade(to: "constraint \(key.name) on table \(child.name)", from: object)
-      try dropForeignKey(key.oid, of: child.oid)
-    }
-    if let key = index.constraint {
-      try RowPolicyEditor(editor).dropPolicies(using: key) { try cascade(to: $0, from: object) }
-    }
-    for partition in catalog.stored.partitions(of: oid) {
-      for attached in partition.allIndexes where attached.inheritedFrom == index.oid {
-        try removeIndex(attached, of: partition.oid, as: object)
-      }
-    }
-    let views = index.constraint.map { catalog.views(using: $0).map(\.oid) } ?? []
-    for view in views { try cascade(to: describe(view), from: object) }
-    try remove(views)
+  private func removeIndex(_ indexOID: OID, of oid: OID, as description: String) throws {
+    guard let index = try editor.lockTable(oid).allIndexes.first(where: { $0.oid == indexOID }) else { return }
+    if catalog.stored.hasDependents(indexOID) { try remove([indexOID]) }
+    try dropDependents(of: .index(indexOID, of: oid), as: description)
+    if let constraint = index.constraint { try dropDependents(of: .object(constraint), as: description) }
     try editor.updateTable(oid) { table in
-      let old = table
-      guard let position = table.indexes.firstIndex(where: { $0.oid == index.oid }) else {
+      if let position = table.indexes.firstIndex(where: { $0.oid == indexOID }) {
+        try editor.releaseStorage(table.indexes.remove(at: position).storage)
+      } else if table.primaryKey?.oid == indexOID {
+        let old = table
         table.primaryKey = nil
-        return try TableEditor(editor).rewrite(old, as: &table)
+        try TableEditor(editor).rewrite(old, as: &table)
       }
-      try editor.releaseStorage(table.indexes.remove(at: position).storage)
     }
     try editor.refresh()
   }

@@ -193,7 +193,7 @@ struct TableEditor {
       return ColumnEditor.Addition(column: column, constraints: own, ifNotExists: ifNotExists)
     }
     // A USING clause sees the original row, so a dropped column that it reads remains until the types have changed.
-    let stillRead = try columns.columnsRead(by: types.map(\.change), in: table).filter { name in
+    let stillRead = try ColumnTypeEditor(editor).columnsRead(by: types.map(\.change), in: table).filter { name in
       !types.contains { $0.column == name }
     }
     var postponedDrops: [(column: String, targets: [OID], ifExists: Bool, cascades: Bool)] = []
@@ -208,7 +208,7 @@ struct TableEditor {
         for oid in targets { try ObjectDropper(editor, cascades: cascades).dropDependents(ofColumn: name, of: oid) }
         postponedDrops.append((name, targets, ifExists, cascades))
       case .alterColumn(_, .setType):
-        for oid in targets where !types.isEmpty { try columns.setTypes(types, of: oid) }
+        for oid in targets where !types.isEmpty { try ColumnTypeEditor(editor).setTypes(types, of: oid) }
         types = []
         for drop in exchange(&postponedDrops, with: []) {
           try dropColumn(drop.column, from: drop.targets, ifExists: drop.ifExists, cascades: drop.cascades)

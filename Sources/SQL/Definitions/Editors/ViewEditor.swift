@@ -104,18 +104,6 @@ struct ViewEditor {
     }
   }
 
-  /// Removes the defaults that use an object, after passing the description of each to `cascade`.
-  func removeDefaults(using object: OID, of oid: OID, cascade: (String) throws -> Void) throws {
-    try editor.lock([.object(oid)])
-    guard case .view(var view)? = editor.names.catalog.relation(oid) else { return }
-    for (position, column) in view.columns.enumerated() where column.defaultValue?.objects.contains(object) == true {
-      try cascade("default value for column \(column.name) of view \(view.name)")
-      view.columns[position].defaultValue = nil
-    }
-    try editor.save(.view(view))
-    try editor.refresh()
-  }
-
   /// Throws 22023, or 0A000 for a check option that cannot apply.
   func setOptions(_ parameters: [Syntax.StorageParameter], of view: inout ViewDescriptor) throws {
     guard !parameters.isEmpty else { return }

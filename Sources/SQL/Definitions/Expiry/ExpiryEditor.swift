@@ -10,7 +10,7 @@ import FSTables
 /// None of them knows about expiry. Instead, every schema change ends with `finishStatement` for the objects that it has written.
 /// The same holds for the statements that change an owner.
 struct ExpiryEditor {
-  static let parameter = "expiry_column"
+  static let parameter = TableDescriptor.expiryParameter
 
   private let editor: SchemaEditor
 

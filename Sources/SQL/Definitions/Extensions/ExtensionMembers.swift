@@ -43,7 +43,7 @@ struct ExtensionMembers {
     }
     guard installed.contents != nil else { throw SQLError.unsupported("changing the members of a built-in extension") }
     let oid = try lock(member)
-    let description = ObjectDropper(editor, cascades: false).describe(oid)
+    let description = editor.names.describe(object: oid)
     guard canBeMember(oid) else { throw SQLError.unsupported("\(description) as a member of an extension") }
     var contents = script?.contents ?? installed.contents ?? ExtensionContents()
     let owner: OID? = contents.members.contains(oid) ? installed.oid : catalog.owningExtension(of: oid)

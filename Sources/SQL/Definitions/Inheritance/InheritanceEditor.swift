@@ -173,15 +173,17 @@ struct InheritanceEditor {
     try editor.updateTable(oid) { table in table.adoptParts(missingFrom: table.parents.compactMap(catalog.table(_:))) }
   }
 
-  /// Throws 0A000 if a cascade would take a generated column from a child, but leave it in a parent.
-  ///
-  /// - Parameter usesDropped: Whether a parent's expression for the column also uses what is being dropped. It can differ from the child's.
-  func checkCascadeCanDrop(
-    _ column: ColumnDescriptor, of table: TableDescriptor, usesDropped: (StoredExpression, TableDescriptor) -> Bool
-  ) throws {
+  /// Throws 0A000 if a cascade from `dropped` would take a generated column from a child, but leave it in a parent. The parent's
+  /// expression can differ from the child's.
+  func checkCascadeCanDrop(_ column: ColumnDescriptor, of table: TableDescriptor, with dropped: Referent) throws {
     for parent in table.parents.compactMap(catalog.table(_:)) {
       guard let inherited = parent.columns.first(where: { $0.name == column.name }) else { continue }
-      if let expression = inherited.generation, usesDropped(expression, parent) { continue }
+      if case .column(let id, _) = dropped {
+        let inputs: [String] = inherited.generation?.columns.map { parent.column($0).name } ?? []
+        if inputs.contains(table.column(id).name) { continue }
+      } else if inherited.generation?.objects.contains(dropped.object) == true {
+        continue
+      }
       throw SQLError.unsupported(
         "dropping the inherited column \"\(column.name)\" of table \"\(table.name)\" by a cascade",
         hint: "Use NO INHERIT first.")

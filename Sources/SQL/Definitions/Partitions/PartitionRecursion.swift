@@ -134,13 +134,6 @@ extension TableDescriptor {
       .invalidTableDefinition,
       "cannot change column \"\(name)\" because it is part of the partition key of relation \"\(self.name)\"")
   }
-
-  /// Whether the partition key cannot exist without an object.
-  func isPartitioned(using oid: OID) -> Bool {
-    guard let key = partitionKey else { return false }
-    return key.asIndex.usedObjects.contains(oid)
-      || key.usedColumns.contains { column($0).typeAndCollation.contains(oid) }
-  }
 }
 
 extension SQLError {

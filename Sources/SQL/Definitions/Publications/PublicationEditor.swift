@@ -52,14 +52,6 @@ struct PublicationEditor {
   /// Implements DROP OWNED.
   func drop(ownedBy roles: [String]) throws { try lockAll { roles.contains($0.owner) }.forEach(drop) }
 
-  /// Removes a schema that is being dropped from all publications.
-  func remove(schema: OID) throws {
-    for var publication in try lockAll(where: { !$0.hasAllTables && $0.includes(schema: schema) }) {
-      publication.schemas.removeAll { $0.schema == schema }
-      try save(publication)
-    }
-  }
-
   // MARK: - Publications
 
   private func create(_ name: String, _ objects: Syntax.PublishedObjects?, _ options: [Syntax.Option]) throws {

@@ -112,7 +112,7 @@ struct RoutineEditor {
     let keepsNotation =
       old.inputs.map { $0.mode == .variadic } == new.inputs.map { $0.mode == .variadic }
       && old.outputs.map { $0.name } == new.outputs.map { $0.name }
-    guard keepsNotation || !catalog.hasDependents(old.oid) else {
+    guard keepsNotation || !catalog.stored.hasDependents(old.oid) else {
       throw SQLError.unsupported("changing the VARIADIC or OUT parameter of a function that other objects use")
     }
   }

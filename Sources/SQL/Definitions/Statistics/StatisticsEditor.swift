@@ -67,17 +67,6 @@ struct StatisticsEditor {
     object.statistics?.target = min(target, Self.targetMax)
   }
 
-  /// Throws 0A000 if an expression would change its meaning with the type of a column.
-  func checkCanChangeType(ofColumn id: UInt16, of table: OID) throws {
-    for (object, definition) in catalog.statisticsObjects(of: table)
-    where definition.expressions.contains(where: { $0.columns.contains(id) }) {
-      throw SQLError(
-        .featureNotSupported,
-        "cannot alter type of a column used by an expression of statistics object \"\(object.name)\"",
-        hint: "Drop it, and create it again afterwards.")
-    }
-  }
-
   private func add(_ definition: StatisticsDefinition, named name: String, in schema: OID, comment: String?) throws {
     try editor.depend(on: definition.usedObjects)
     var object = AddOnDescriptor(oid: try editor.allocateOID(), schema: schema, name: name, owner: editor.identity.user)

@@ -83,14 +83,6 @@ struct TriggerEditor {
     try editor.refresh()
   }
 
-  /// Locks a relation, and drops some of its triggers.
-  func removeTriggers(of oid: OID, where isDropped: (TriggerDescriptor) throws -> Bool) throws {
-    try editor.lock([.object(oid)])
-    guard let relation = editor.names.catalog.relation(oid) else { return }
-    let kept = try relation.triggers.filter { try !isDropped($0) }
-    if kept.count < relation.triggers.count { try save(kept, of: relation) }
-  }
-
   /// ENABLE TRIGGER and DISABLE TRIGGER.
   func setMode(_ mode: TriggerMode, of selection: Syntax.TriggerSelection, on oid: OID, isOnly: Bool) throws {
     try editor.updateTable(oid) { table in

@@ -164,30 +164,6 @@ struct TypeEditor {
     type.columns.remove(at: position)
     try TypeUsers(of: oid, editor).save(.type(type), columns: type.columns, cascades: cascades)
   }
-
-  /// Removes the attributes and constraints of a type that use a dropped object. `cascade` reports or forbids each removal.
-  func removeUses(of object: OID, from user: TypeDescriptor, cascade: (String) throws -> Void) throws {
-    for column in user.columns where user.kind == .composite && column.typeAndCollation.contains(object) {
-      try cascade("column \(column.name) of composite type \(user.name)")
-      try dropAttribute(column.name, of: user.oid, ifExists: true, cascades: true)
-    }
-    for check in user.checks where check.expression.objects.contains(object) {
-      try cascade("constraint \(check.name)")
-      var domain = try lock(user.oid)
-      domain.checks.removeAll { $0.oid == check.oid }
-      try editor.save(.type(domain))
-    }
-    try editor.refresh()
-  }
-}
-
-extension TypeDescriptor {
-  /// Whether the whole type goes when an object is dropped.
-  func requires(_ object: OID) -> Bool {
-    kind != .composite
-      && (columns[0].typeAndCollation.contains(object) || range?.difference == object
-        || columns[0].defaultValue?.objects.contains(object) == true)
-  }
 }
 
 extension SQLType {

@@ -38,7 +38,7 @@ struct TypeUsers {
   /// The objects that can have an expression of the type, in ascending order. Reading a table does not use its row type.
   private var users: [OID] {
     var found: [OID] = catalog.types(using: object).map { $0.oid }
-    for table in catalog.tables(using: object) {
+    for table in ([object] + catalog.objects(using: object)).compactMap(catalog.table(_:)) {
       if table.storedExpressions.contains(where: { $0.objects.contains(object) }) { found.append(table.oid) }
     }
     for view in catalog.views(using: object) {

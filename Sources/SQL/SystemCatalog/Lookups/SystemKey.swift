@@ -99,14 +99,7 @@ extension CatalogSnapshot {
   /// Returns nil for a schema or a type, on which objects of all kinds depend.
   fileprivate func sources(dependingOn oid: OID) -> [OID]? {
     guard schema(oid) == nil, type(oid)?.dependency == nil, addOn(oid) == nil else { return nil }
-    var found = withReferencingTables(sources(ofPart: oid))
-    found += tables(using: oid).map { $0.oid }
-    found += types(using: oid).map { $0.oid }
-    found += views(using: oid).map { $0.oid }
-    found += relations(withTriggersUsing: oid).map { $0.identity.oid }
-    found += routines(using: oid).map { $0.oid }
-    found += sequences(ownedBy: oid).map { $0.oid }
-    return found
+    return withReferencingTables(sources(ofPart: oid)) + objects(using: oid)
   }
 
   fileprivate func relationOIDs(in schema: OID) -> [OID] {

@@ -219,7 +219,8 @@ struct RoutineListing {
         row[noun + "_schema"] = view.schemaName(relation.identity.schema)
         row[noun + "_name"] = .text(relation.identity.name)
         if !byColumn { rows.append(row) }
-        for column in relation.columns where byColumn && routine.uses(column: column.id, of: oid) {
+        let used: [UInt16] = routine.references.filter { $0.oid == oid }.flatMap { $0.usedColumns }
+        for column in relation.columns where byColumn && used.contains(column.id) {
           var columnRow = row
           columnRow["column_name"] = .text(column.name)
           rows.append(columnRow)
