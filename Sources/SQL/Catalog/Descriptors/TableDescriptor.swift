@@ -129,7 +129,7 @@ package struct TableDescriptor: Codable, Sendable {
     set { fields.value.children = newValue.isEmpty ? nil : newValue }
   }
   package var hasChildren: Bool { fields.value.children.isSet }
-  package var isInHierarchy: Bool { hasChildren || fields.value.parents.isSet }
+  package var usesInheritance: Bool { hasChildren || fields.value.parents.isSet }
   package var rowSecurity: RowSecurity {
     get { fields.value.rowSecurity ?? RowSecurity() }
     set { fields.value.rowSecurity = newValue.isUnused ? nil : newValue }

@@ -28,7 +28,7 @@ struct HierarchyValidation {
     } else {
       checkOriginals(in: nil)
     }
-    if table.isInHierarchy { checkInheritance() }
+    if table.usesInheritance { checkInheritance() }
   }
 
   // MARK: - Partitions
@@ -161,7 +161,7 @@ struct HierarchyValidation {
       }
       checkInheritedParts(of: parent)
     }
-    if ([table] + catalog.inheritedTables(of: table)).contains(where: { $0.parents.contains(table.oid) }) {
+    if ([table] + catalog.tables(above: table)).contains(where: { $0.parents.contains(table.oid) }) {
       report.add(.noCycle, [], "it inherits from itself")
     }
   }

@@ -73,9 +73,7 @@ package struct CatalogConflicts {
 
   /// A parent can get a column, a check or NOT NULL without a write of a child that already has it. The child must then keep it.
   private func checkParents(of table: TableDescriptor) throws {
-    var parents: [OID] = table.parents
-    if let link = table.partitionOf { parents.append(link.parent) }
-    for oid in parents where !written.contains(.object(oid)) {
+    for oid in table.allParents where !written.contains(.object(oid)) {
       guard let known = own.table(oid), let current = latest.stored.table(oid),
         own.row(of: oid) != latest.stored.row(of: oid)
       else { continue }

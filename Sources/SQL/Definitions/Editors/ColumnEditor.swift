@@ -149,8 +149,6 @@ struct ColumnEditor {
     guard !added.isEmpty else { return [] }
     try addDefaults(of: added.map(\.column), to: &table)
     try fillAndSave(&table, from: old)
-    try PartitionInheritance(editor).addColumns(last: added.count, of: table)
-    try InheritedParts(editor).addColumns(last: added.count, of: table)
     return added.flatMap { $0.constraints }
   }
 

@@ -224,7 +224,7 @@ struct ConstraintEditor {
       table.revision &+= 1
     }
     guard editor.names.catalog.table(parent)?.isPartitioned == true else { return try editor.refreshNames() }
-    try PartitionEditor(parentEditor).fenceWriters(below: parent)
+    try parentEditor.hierarchy.invalidateWriters(below: parent)
   }
 
   /// Both sides must have the same representation, so that a value of one can be looked up in the other's index.
@@ -254,7 +254,7 @@ struct ConstraintEditor {
       + editor.names.catalog.references(to: table).filter({ $0.key.parentColumns.contains(column) })
     {
       let child = try editor.lockTable(child.oid)
-      _ = try editor.lockDescendants(of: child.oid)
+      try editor.hierarchy.lockPartitions(below: child.oid)
       try checkTypes(of: key, child, editor.lockTable(key.parent))
       if validates, key.isValidated { try editor.rebuilder.validate(key, of: child) }
     }
@@ -282,7 +282,7 @@ struct ConstraintEditor {
   private func excludeWriters(below oid: OID) throws {
     let locker = editor.locking(.againstWriters)
     _ = try locker.lockTable(oid)
-    _ = try locker.lockDescendants(of: oid)
+    try locker.hierarchy.lockPartitions(below: oid)
   }
 
   func validate(_ name: String, of oid: OID) throws {
@@ -297,9 +297,6 @@ struct ConstraintEditor {
       } else if let position = table.foreignKeys.firstIndex(where: { $0.name == name }) {
         guard !exchange(&table.foreignKeys[position].isValidated, with: true) else { return }
         try editor.rebuilder.validate(table.foreignKeys[position], of: table)
-        try PartitionInheritance(editor).updateCopies(ofKey: table.foreignKeys[position].oid, below: oid) {
-          $0?.isValidated = true
-        }
       } else {
         throw Self.wrongKind(name, in: table, "a foreign key or check")
       }
@@ -313,8 +310,6 @@ struct ConstraintEditor {
       }
       table.foreignKeys[position].options.isDeferrable = isDeferrable
       table.foreignKeys[position].options.isInitiallyDeferred = isInitiallyDeferred
-      let key = table.foreignKeys[position]
-      try PartitionInheritance(editor).updateCopies(ofKey: key.oid, below: oid) { $0?.options = key.options }
     }
   }
 

@@ -31,7 +31,7 @@ struct IndexEditor {
         .featureNotSupported, "cannot create index on partitioned table \"\(table.name)\" concurrently",
         hint: "Create it concurrently on each partition, and then on the partitioned table.")
     }
-    try PartitionInheritance(editor).propagatingNewParts(of: table.oid, isOnly: name.isOnly) {
+    try InheritedParts(editor).passingOn(changesOf: table.oid, isOnly: name.isOnly) {
       try add(index, to: &table, fills: fills)
       try editor.save(.table(table))
     }
@@ -230,7 +230,7 @@ struct IndexEditor {
   func lockIndexesWithPartitions(of object: Syntax.Object) throws -> [(table: OID, indexes: [IndexDescriptor])] {
     let named = try lockIndexes(of: object)
     var found = [named]
-    for partition in try editor.lockDescendants(of: named.table) {
+    for partition in try editor.hierarchy.lockPartitions(below: named.table) {
       let attached = named.indexes.compactMap { editor.names.catalog.stored.index(of: partition, inheriting: $0.oid) }
       let indexes: [IndexDescriptor] = object.kind == .index ? attached : partition.indexes
       found.append((partition.oid, indexes.filter { $0.isValid && $0.storage != nil }))

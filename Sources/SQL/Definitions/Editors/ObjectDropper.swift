@@ -24,10 +24,7 @@ struct ObjectDropper {
   func drop(_ kind: Syntax.ObjectKind, _ list: [Syntax.Name], ifExists: Bool) throws {
     var oids: [OID] = []
     for name in list {
-      if kind == .table {
-        try PartitionEditor(editor).lockAncestors(of: name, for: .drop)
-        try InheritanceEditor(editor).lockTables(above: name, for: .drop)
-      }
+      if kind == .table { try editor.hierarchy.lockTables(above: name, for: .drop) }
       if kind == .schema {
         guard let schema = try editor.lockSchema(name.name, ifExists: ifExists) else { continue }
         try AddOnEditor(editor).checkIsNoMember(schema.oid)
@@ -338,7 +335,7 @@ struct ObjectDropper {
     guard let position = table.foreignKeys.firstIndex(where: { $0.oid == key }) else { return }
     let parent = table.foreignKeys.remove(at: position).parent
     try editor.save(.table(table))
-    try PartitionInheritance(editor).updateCopies(ofKey: key, below: oid) { $0 = nil }
+    try PartitionCopies(editor).updateCopies(ofKey: key, below: oid) { $0 = nil }
     guard !table.foreignKeys.contains(where: { $0.parent == parent && $0.inheritedFrom == nil }) else { return }
     try editor.updateTable(parent) { $0.referencedBy.removeAll { $0 == oid } }
   }

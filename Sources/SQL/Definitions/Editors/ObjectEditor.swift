@@ -52,10 +52,15 @@ struct ObjectEditor {
 
   /// Renames a column or a check in the partitions or the inheritors of a locked table.
   private func renameCopies(of object: Syntax.Object, below table: TableDescriptor, to new: String) throws {
-    let isOnly = object.name.isOnly
-    let others =
-      try InheritanceRecursion(of: table, isOnly: isOnly, editor)?.otherTables(renaming: object.part)
-      ?? PartitionRecursion(of: table.oid, isOnly: isOnly, editor).otherTables(renaming: object.part)
+    let part: InheritedPart
+    switch object.part {
+    case .column(let name): part = .column(name)
+    case .constraint(let name): part = .check(name)
+    case .whole: return
+    }
+    let others = try Propagation(from: table.oid, isOnly: object.name.isOnly, editor).tablesBelow {
+      ChangeScope.renaming(part, of: $0)
+    }
     for oid in others {
       try editor.updateTable(oid) { other in
         if case .column(let old) = object.part {

@@ -51,6 +51,7 @@ struct SchemaEditor {
   var names: NameResolver { session.cachedNames }
   var objectAccess: ObjectAccess { ObjectAccess(access, transaction) }
   var rebuilder: TableRebuilder { TableRebuilder(session) }
+  var hierarchy: HierarchyLocks { HierarchyLocks(self) }
 
   init(_ session: SessionState, hasShortSteps: Bool = false) {
     self.session = session
@@ -108,7 +109,7 @@ struct SchemaEditor {
       }
     case .alterTable(let name, let changes, let ifExists):
       let lock = SchemaLock(for: changes, hasOldSnapshot: transaction.storage.isolation != .readCommitted)
-      try TableEditor(locking(lock)).alter(name, changes, ifExists: ifExists)
+      try TableAlteration.run(changes, on: name, ifExists: ifExists, locking(lock))
     case .alterPartition(let name, let parent, let change, let ifExists):
       try PartitionEditor(self).alter(name, of: parent, change, ifExists: ifExists)
     case .createWithHints(let creation, let name, let hints):
@@ -256,6 +257,11 @@ struct SchemaEditor {
     }
   }
 
+  /// For a table that a statement changes without naming it, so that no right to its schema is needed. Throws 42501.
+  func requireOwnership(of table: TableDescriptor) throws {
+    try access.requireOwnership(of: access.securable(.table(table)))
+  }
+
   /// Locks the relation that a name refers to, or for an index its table. Returns nil if there is none.
   ///
   /// Only a drop can get an implicit table. For any other change it is registered first, which fails with 55000 during a restore.
@@ -307,14 +313,6 @@ struct SchemaEditor {
     try lock([.object(oid)], SessionLock(schemaLock.mode))
     guard let table = names.catalog.table(oid) else { throw SQLError.droppedConcurrently }
     return table
-  }
-
-  /// Locks the partitions of a locked table on all levels, and returns their current descriptors from the top down.
-  func lockDescendants(of oid: OID) throws -> [TableDescriptor] {
-    let keys: [CatalogKey] = names.catalog.stored.descendants(of: oid).map { .object($0.oid) }
-    guard !keys.isEmpty else { return [] }
-    try lock(keys, SessionLock(schemaLock.mode))
-    return names.catalog.stored.descendants(of: oid)
   }
 
   /// Changes the current descriptor of a table.

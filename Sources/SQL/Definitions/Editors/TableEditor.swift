@@ -10,7 +10,7 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// CREATE TABLE, ALTER TABLE and TRUNCATE.
+/// CREATE TABLE and TRUNCATE.
 ///
 /// Each step reads the table's current descriptor and saves it again, because a step can change the table through a foreign key.
 struct TableEditor {
@@ -161,88 +161,6 @@ struct TableEditor {
     ).count
   }
 
-  func alter(_ name: Syntax.Name, _ changes: [Syntax.TableChange], ifExists: Bool) throws {
-    if case .view? = try editor.names.find(name) {
-      return try ViewEditor(editor).alter(Syntax.Object(kind: .view, name: name, ifExists: ifExists), changes)
-    }
-    guard let table = try editor.lockTable(name, ifExists: ifExists) else { return }
-    try editor.transaction.triggers.checkHasNoEvents(.table(table), command: "ALTER TABLE")
-    let oid = table.oid
-    let columns = ColumnEditor(editor)
-    let constraints = ConstraintEditor(editor)
-    let recursion = try PartitionRecursion(of: oid, isOnly: name.isOnly, editor)
-    let hierarchy = try InheritanceRecursion(of: table, isOnly: name.isOnly, editor)
-    if !name.isOnly { try editor.checkHasNoEvents(below: table, reachedBy: changes) }
-    func propagating(_ change: () throws -> Void) throws {
-      try PartitionInheritance(editor).propagatingNewParts(of: oid, isOnly: name.isOnly) {
-        try InheritedParts(editor).propagatingConstraints(of: oid, isOnly: name.isOnly, change)
-      }
-    }
-    func add(_ constraint: Syntax.Constraint) throws {
-      try propagating { try constraints.add(constraint, to: oid, isEmpty: false) }
-    }
-    func dropColumn(_ name: String, from targets: [OID], ifExists: Bool, cascades: Bool) throws {
-      for oid in targets { try ObjectDropper(editor, cascades: cascades).dropColumn(name, of: oid, ifExists: ifExists) }
-      try hierarchy?.finishDrop()
-    }
-    var types = changes.compactMap { change -> (column: String, change: Syntax.TypeChange)? in
-      if case .alterColumn(let name, .setType(let type)) = change { (name, type) } else { nil }
-    }
-    var additions = changes.compactMap { change -> ColumnEditor.Addition? in
-      guard case .addColumn(let column, let own, let ifNotExists) = change else { return nil }
-      return ColumnEditor.Addition(column: column, constraints: own, ifNotExists: ifNotExists)
-    }
-    // A USING clause sees the original row, so a dropped column that it reads remains until the types have changed.
-    let stillRead = try ColumnTypeEditor(editor).columnsRead(by: types.map(\.change), in: table).filter { name in
-      !types.contains { $0.column == name }
-    }
-    var postponedDrops: [(column: String, targets: [OID], ifExists: Bool, cascades: Bool)] = []
-    for change in changes.sorted(by: { $0.pass < $1.pass }) {
-      try TypedTables.check(change, of: table)
-      let targets = try hierarchy?.targets(of: change) ?? recursion.targets(of: change)
-      switch change {
-      case .setRowType(let type): try TypedTables(editor).setType(type, of: oid)
-      case .setParent(let parent, isInherited: true): try InheritanceEditor(editor).addParent(parent, to: oid)
-      case .setParent(let parent, isInherited: false): try InheritanceEditor(editor).removeParent(parent, from: oid)
-      case .dropColumn(let name, let ifExists, let cascades) where stillRead.contains(name):
-        for oid in targets { try ObjectDropper(editor, cascades: cascades).dropDependents(ofColumn: name, of: oid) }
-        postponedDrops.append((name, targets, ifExists, cascades))
-      case .alterColumn(_, .setType):
-        for oid in targets where !types.isEmpty { try ColumnTypeEditor(editor).setTypes(types, of: oid) }
-        types = []
-        for drop in exchange(&postponedDrops, with: []) {
-          try dropColumn(drop.column, from: drop.targets, ifExists: drop.ifExists, cascades: drop.cascades)
-        }
-      case .addColumn:
-        guard !additions.isEmpty else { continue }
-        for constraint in try columns.add(exchange(&additions, with: []), to: oid).sorted(by: { $0.rank < $1.rank }) {
-          try add(constraint)
-        }
-      case .dropColumn(let name, let ifExists, let cascades):
-        try dropColumn(name, from: targets, ifExists: ifExists, cascades: cascades)
-      case .alterColumn(let name, let change):
-        for oid in targets { try columns.alter(name, of: oid, change) }
-        if case .setExpression = change { try constraints.recheckForeignKeysOfAncestors(on: name, of: oid) }
-      case .addConstraint(let constraint): try add(constraint)
-      case .addIndexConstraint(let constraint): try propagating { try IndexPromotion(constraint, editor).run(on: oid) }
-      case .dropConstraint(let name, let ifExists, let cascades):
-        for oid in targets {
-          try ObjectDropper(editor, cascades: cascades).dropConstraint(name, of: oid, ifExists: ifExists)
-        }
-        try hierarchy?.finishDrop()
-      case .rowSecurity(let change): try RowPolicyEditor(editor).apply(change, to: oid)
-      case .setTriggerMode(let selection, let mode):
-        try TriggerEditor(editor).setMode(mode, of: selection, on: oid, isOnly: name.isOnly)
-      case .hint(let hint): try HintEditor(editor).store([hint], of: Syntax.Object(kind: .table, name: name))
-      case .validateConstraint(let name): for oid in targets { try constraints.validate(name, of: oid) }
-      case .alterConstraint(let name, let isDeferrable, let isDeferred):
-        try constraints.setTiming(of: name, in: oid, isDeferrable: isDeferrable, isInitiallyDeferred: isDeferred)
-      }
-    }
-    let hints: [Syntax.HintChange] = changes.compactMap { if case .hint(let hint) = $0 { hint } else { nil } }
-    try HintEditor(editor).applyOptions(hints, to: name)
-  }
-
   func truncate(_ names: [Syntax.Name], restartsIdentity: Bool, cascades: Bool) throws {
     var oids: [OID] = []
     for name in names {
@@ -255,20 +173,20 @@ struct TableEditor {
         throw SQLError(.wrongObjectType, "cannot truncate only a partitioned table", hint: "Omit ONLY.")
       }
       // As with partitions, the privilege on the named table suffices.
-      let inheritors = try name.isOnly ? [] : InheritanceEditor(editor).lockInheritors(of: table.oid)
+      let inheritors = try name.isOnly || table.isPartitioned ? [] : editor.hierarchy.lockTables(below: table.oid)
       let known = Set(oids)
       oids += ([table] + inheritors).map { $0.oid }.filter { !known.contains($0) }
     }
     // A partition of a table that is named later may refer to an earlier one.
     for oid in oids {
-      for partition in try editor.lockDescendants(of: oid) where !oids.contains(partition.oid) {
+      for partition in try editor.hierarchy.lockPartitions(below: oid) where !oids.contains(partition.oid) {
         oids.append(partition.oid)
       }
     }
     var position = 0
     while position < oids.count {
       let table = try editor.lockTable(oids[position])
-      for partition in try editor.lockDescendants(of: table.oid) where !oids.contains(partition.oid) {
+      for partition in try editor.hierarchy.lockPartitions(below: table.oid) where !oids.contains(partition.oid) {
         oids.append(partition.oid)
       }
       let referencing: [OID] = ([table] + editor.names.catalog.stored.ancestors(of: table)).flatMap { $0.referencedBy }
@@ -394,26 +312,11 @@ struct TableEditor {
 
 extension Syntax.Constraint {
   /// A primary key comes first, because it determines how rows are stored. A foreign key may need a unique index of its own table.
-  fileprivate var rank: Int {
+  var rank: Int {
     switch kind {
     case .primaryKey: 0
     case .unique, .check: 1
     case .foreignKey: 2
-    }
-  }
-}
-
-extension Syntax.TableChange {
-  /// As in PostgreSQL, one statement first drops, then changes types, then adds columns, then promotes indexes, and finally does the rest.
-  fileprivate var pass: Int {
-    switch self {
-    case .dropColumn, .dropConstraint, .alterColumn(_, .setDefault(nil)), .alterColumn(_, .setNotNull(false)),
-      .alterColumn(_, .dropIdentity), .alterColumn(_, .dropExpression):
-      0
-    case .alterColumn(_, .setType): 1
-    case .addColumn: 2
-    case .addIndexConstraint: 3
-    default: 4
     }
   }
 }

@@ -46,7 +46,7 @@ struct ExpiryEditor {
       table.expiryColumn = column
       table.isExpiryPaused = isPaused
     }
-    try PartitionEditor(editor).fenceWriters(below: oid)
+    try editor.hierarchy.invalidateWriters(below: oid)
   }
 
   /// Must end every statement that changes the catalog. `announces` asks for a notice about each new index.

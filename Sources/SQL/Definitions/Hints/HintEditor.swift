@@ -68,16 +68,9 @@ struct HintEditor {
         throw SQLError.wrongKind(object.name, object.kind)
       }
       switch (relation, change) {
-      case (.table, .parameters(let list)) where list.hints.isEmpty: break
-      case (.table(var table), _):
-        try apply(change, to: &table)
-        try editor.save(.table(table))
-        guard case .columnProperty(_, let property, _) = change, property != .compression, !object.name.isOnly else {
-          break
-        }
-        for below in try editor.lockDescendants(of: table.oid) + InheritanceEditor(editor).lockInheritors(of: table.oid)
-        {
-          try editor.updateTable(below.oid) { try apply(change, to: &$0) }
+      case (.table(let table), _):
+        try Propagation(from: table.oid, isOnly: object.name.isOnly, editor).run([.hint(change)]) {
+          try store(change, ofTable: $0)
         }
       case (.index(let index, var table), .parameters(let list)):
         try table.updateIndex(index.oid) { try StorageParameters.index(index.method).apply(list, to: &$0.hints) }
@@ -90,6 +83,12 @@ struct HintEditor {
       default: throw SQLError.wrongKind(object.name, .table)
       }
     }
+  }
+
+  /// Like `store(_:of:)`, for one table of a hierarchy.
+  func store(_ change: Syntax.HintChange, ofTable oid: OID) throws {
+    if case .parameters(let list) = change, list.hints.isEmpty { return }
+    try editor.updateTable(oid) { try apply(change, to: &$0) }
   }
 
   private func apply(_ change: Syntax.HintChange, to table: inout TableDescriptor) throws {

@@ -10,8 +10,6 @@ import FSSQLTypes
 ///
 /// 1. A child names its parents, and each parent names the child. There is no cycle.
 /// 2. A child has every column of its parents, with the same type and collation, and every check that is not NO INHERIT.
-/// 3. A change of a table's children raises the revision of that table and of all tables above it. The lock on the table that a
-///    statement names thus pins the set of tables that it reads and writes.
 struct InheritanceEditor {
   private let editor: SchemaEditor
   private var catalog: StoredCatalog { editor.names.catalog.stored }
@@ -20,27 +18,11 @@ struct InheritanceEditor {
 
   // MARK: - Locks
 
-  /// Locks the tables above the one with this name from the top down, as writers do.
-  func lockTables(above name: Syntax.Name, for right: SchemaEditor.Right) throws {
-    guard case .table(let table)? = try editor.names.find(name), !table.parents.isEmpty else { return }
-    try editor.require(right, to: .table(table))
-    let keys: [CatalogKey] = catalog.inheritedTables(of: table).reversed().map { .object($0.oid) }
-    for key in keys { try editor.lock([key], SessionLock(SchemaLock.againstWriters.mode)) }
-  }
-
-  /// Locks the inheritors of a locked table, and returns their current descriptors.
-  func lockInheritors(of oid: OID) throws -> [TableDescriptor] {
-    guard editor.names.catalog.table(oid)?.hasChildren == true else { return [] }
-    let keys: [CatalogKey] = try catalog.inheritors(of: editor.lockTable(oid)).map { .object($0.oid) }
-    try editor.lock(keys, SessionLock(editor.schemaLock.mode))
-    return try catalog.inheritors(of: editor.lockTable(oid))
-  }
-
   /// Locks the tables of INHERITS. Throws 42501, 42809 or 42P07.
   func lockParents(_ names: [Syntax.Name]) throws -> [TableDescriptor] {
     var parents: [TableDescriptor] = []
     for name in names {
-      try lockTables(above: name, for: .ownership)
+      try editor.hierarchy.lockTables(above: name, for: .ownership)
       guard let parent = try editor.locking(.againstWriters).lockTable(name) else {
         preconditionFailure("a missing table is an error")
       }
@@ -67,7 +49,7 @@ struct InheritanceEditor {
     let parent = try lockParents([name])[0]
     let child = try editor.lockTable(oid)
     try Self.checkPersistence(of: oid, below: parent)
-    guard !([parent] + catalog.inheritedTables(of: parent)).contains(where: { $0.oid == oid }) else {
+    guard !([parent] + catalog.tables(above: parent)).contains(where: { $0.oid == oid }) else {
       throw SQLError(
         .duplicateTable, "circular inheritance not allowed",
         detail: "\"\(parent.name)\" is already a child of \"\(child.name)\".")
@@ -91,16 +73,9 @@ struct InheritanceEditor {
   }
 
   private func changeChildren(of oid: OID, _ change: (inout [OID]) -> Void) throws {
-    let fencing = editor.locking(.againstWriters)
-    var pending = [oid]
-    var seen: Set<OID> = [oid]
-    while let next = pending.popLast() {
-      try fencing.updateTable(next) { table in
-        if next == oid { change(&table.children) }
-        table.revision &+= 1
-        pending += table.parents.filter { seen.insert($0).inserted }
-      }
-    }
+    let parentEditor = editor.locking(.againstWriters)
+    try parentEditor.updateTable(oid) { change(&$0.children) }
+    try parentEditor.hierarchy.invalidateWriters(above: oid)
     try editor.refresh()
   }
 

@@ -90,12 +90,7 @@ struct InheritsClause {
   func link(_ oid: OID) throws {
     for parent in parents {
       try InheritanceEditor(editor).link(oid, to: parent)
-      try editor.updateTable(oid) { table in
-        for var check in parent.checks where check.isNoInherit != true {
-          check.isValidated = true
-          _ = try InheritedParts(editor).inherit(check, of: parent, by: &table)
-        }
-      }
+      try InheritedParts(editor, isEmpty: true).inheritChecks(of: parent, by: oid)
     }
   }
 }

@@ -68,16 +68,9 @@ struct PartitionEditor {
     return map.defaultPosition.map { map.partitions[$0].oid }
   }
 
-  /// Locks the ancestors of the table with this name, if it is a partition.
-  func lockAncestors(of name: Syntax.Name, for right: SchemaEditor.Right) throws {
-    guard case .table(let table)? = try editor.names.find(name), table.partitionOf != nil else { return }
-    try editor.require(right, to: .table(table))
-    for ancestor in catalog.ancestors(of: table).reversed() { _ = try editor.lockTable(ancestor.oid) }
-  }
-
   /// Locks a partitioned table after its ancestors.
   func lockParent(_ name: Syntax.Name) throws -> TableDescriptor {
-    try lockAncestors(of: name, for: .ownership)
+    try editor.hierarchy.lockTables(above: name, for: .ownership)
     guard let relation = try editor.lockRelation(name) else { throw editor.names.missingRelation(name) }
     guard case .table(let table) = relation, relation.kind == .table else { throw SQLError.wrongKind(name, .table) }
     guard table.isPartitioned else {
@@ -93,24 +86,13 @@ struct PartitionEditor {
     return try editor.lockTable(table.oid)
   }
 
-  /// Makes the writers of a table and of all its partitions read the catalog again.
-  func fenceWriters(below oid: OID) throws {
-    for var table in try [editor.lockTable(oid)] + editor.lockDescendants(of: oid) {
-      table.revision &+= 1
-      try editor.save(.table(table))
-    }
-    try editor.refresh()
-  }
-
   /// Steps 1 and 3 of the diagram.
-  private func fenceWriters(around parent: OID) throws {
-    for oid in [parent] + catalog.ancestors(of: try editor.lockTable(parent)).map({ $0.oid }) {
-      try editor.updateTable(oid) { $0.revision &+= 1 }
-    }
+  private func invalidateWriters(around parent: OID) throws {
+    try editor.hierarchy.invalidateWriters(above: parent)
     #if PLANTED_BUGS
       if PlantedBug.defaultPartitionNotLocked.isPlanted { return }
     #endif
-    if let fallback = try defaultPartition(of: parent) { try fenceWriters(below: fallback) }
+    if let fallback = try defaultPartition(of: parent) { try editor.hierarchy.invalidateWriters(below: fallback) }
   }
 
   // MARK: - Adding
@@ -135,7 +117,7 @@ struct PartitionEditor {
     let exclusive = editor.locking(.exclusive)
     guard let table = try exclusive.lockTable(name) else { return }
     guard table.ofType == nil else { throw SQLError(.wrongObjectType, "cannot attach a typed table as partition") }
-    _ = try exclusive.lockDescendants(of: table.oid)
+    try exclusive.hierarchy.lockPartitions(below: table.oid)
     try PartitionRequirements.checkPlace(of: table, below: parent, in: catalog)
     let link = try PartitionClauses(editor).link(values, of: table.name, to: parent.oid)
     try PartitionRequirements.checkDefinition(of: table, against: parent, editor)
@@ -147,9 +129,9 @@ struct PartitionEditor {
   private func add(_ oid: OID, by link: PartitionLink, isEmpty: Bool) throws {
     let exclusive = editor.locking(.exclusive)
     let fallback = try defaultPartition(of: link.parent)
-    try fenceWriters(around: link.parent)
+    try invalidateWriters(around: link.parent)
     try exclusive.updateTable(oid) { $0.partitionOf = link }
-    if !isEmpty { try PartitionEditor(exclusive).fenceWriters(below: oid) }
+    if !isEmpty { try exclusive.hierarchy.invalidateWriters(below: oid) }
     let parent = try editor.lockTable(link.parent)
     let validator = PartitionValidator(editor)
     if !isEmpty { try validator.checkPlacement(ofRowsBelow: oid, constraint: "partition constraint of relation") }
@@ -159,17 +141,18 @@ struct PartitionEditor {
     }
     // The writers of a referenced table must look for referencing rows in the new partition too.
     for key in parent.foreignKeys {
-      try PartitionEditor(editor.locking(.againstWriters)).fenceWriters(below: key.parent)
+      try editor.locking(.againstWriters).hierarchy.invalidateWriters(below: key.parent)
     }
-    try PartitionInheritance(exclusive, isEmpty: isEmpty).inheritAll(from: parent, to: oid)
+    try InheritedParts(exclusive, isEmpty: isEmpty).inheritChecks(of: parent, by: oid)
+    try PartitionCopies(exclusive, isEmpty: isEmpty).copyAll(from: parent, to: oid)
   }
 
   // MARK: - Removing
 
   private func detach(_ name: Syntax.Name, from parent: TableDescriptor, addsCheck: Bool) throws {
     let oid = try lockPartition(name, of: parent).oid
-    try fenceWriters(around: parent.oid)
-    try fenceWriters(below: oid)
+    try invalidateWriters(around: parent.oid)
+    try editor.hierarchy.invalidateWriters(below: oid)
     var table = try editor.lockTable(oid)
     try PartitionValidator(editor).checkIsNotReferenced(table)
     try editor.transaction.foreignKeys.extendPending(toDetached: table)
@@ -179,7 +162,7 @@ struct PartitionEditor {
     if addsCheck, catalog.ancestors(of: table).allSatisfy({ $0.partitionKey?.strategy != .hash }),
       let condition = try binder.condition(ofPartition: table)
     {
-      try PartitionInheritance(editor, isEmpty: true).propagatingNewParts(of: oid) {
+      try InheritedParts(editor, isEmpty: true).passingOn(changesOf: oid) {
         _ = try ConstraintEditor(editor).addCheck(
           nil, condition, boundBy: binder, to: &table, isValidated: true, isNoInherit: false)
         try editor.save(.table(table))
@@ -192,7 +175,7 @@ struct PartitionEditor {
 
   /// Must precede the drop of a locked partition whose parent remains.
   func prepareDrop(of link: PartitionLink) throws {
-    try fenceWriters(around: link.parent)
+    try invalidateWriters(around: link.parent)
     try editor.refresh()
   }
 }

@@ -7,7 +7,7 @@ enum PartitionRequirements {
   /// Throws unless the tables still form a tree if `table` becomes a partition of `parent`.
   static func checkPlace(of table: TableDescriptor, below parent: TableDescriptor, in catalog: StoredCatalog) throws {
     guard table.partitionOf == nil else { throw SQLError(.wrongObjectType, "\"\(table.name)\" is already a partition") }
-    guard !table.isInHierarchy else {
+    guard !table.usesInheritance else {
       throw SQLError(
         .wrongObjectType, "cannot attach \"\(table.name)\" as a partition, because it has a parent or a child")
     }
@@ -74,6 +74,35 @@ enum PartitionRequirements {
     }
   }
 
+  /// Throws if ALTER TABLE cannot make a change because the table is partitioned or a partition.
+  static func check(_ change: Syntax.TableChange, of table: TableDescriptor, isOnly: Bool, in catalog: StoredCatalog)
+    throws
+  {
+    switch change {
+    case .addColumn where table.partitionOf != nil:
+      throw SQLError(.wrongObjectType, "cannot add column to a partition")
+    case .dropColumn(let name, _, _), .alterColumn(let name, .setType): try table.checkIsOutsidePartitionKey(name)
+    case .addConstraint(let constraint) where table.isPartitioned:
+      guard case .foreignKey = constraint.kind, isOnly || !constraint.checksExistingRows else { return }
+      throw SQLError(
+        .wrongObjectType, "cannot use ONLY or NOT VALID for a foreign key of partitioned table \"\(table.name)\"")
+    case .addIndexConstraint where table.isPartitioned:
+      throw SQLError.unsupported("ADD CONSTRAINT … USING INDEX on a partitioned table")
+    case .alterColumn(let name, .setNotNull(false)):
+      guard let parent = table.partitionOf.flatMap({ catalog.table($0.parent) }), parent.isNotNull(name) else { return }
+      throw SQLError.inherited("drop NOT NULL of column \"\(name)\"", of: table)
+    case .dropConstraint(let name, _, _):
+      guard table.inheritsConstraint(named: name, from: table.partitionOf.flatMap { catalog.table($0.parent) }) else {
+        return
+      }
+      throw SQLError.inherited("drop constraint \"\(name)\"", of: table)
+    case .alterConstraint(let name, _, _)
+    where table.foreignKeys.contains(where: { $0.name == name && $0.inheritedFrom != nil }):
+      throw SQLError.inherited("alter constraint \"\(name)\"", of: table, .objectNotInPrerequisiteState)
+    default: break
+    }
+  }
+
   /// Throws 0A000 for a trigger that no table of a partition tree can have.
   static func checkHasNoTransitionTables(_ trigger: TriggerDescriptor) throws {
     guard trigger.isForEachRow, trigger.oldTable != nil || trigger.newTable != nil else { return }
@@ -103,5 +132,15 @@ enum PartitionRequirements {
           detail: "The partition key of table \"\(table.name)\" has \(lacked).")
       }
     }
+  }
+}
+
+extension TableDescriptor {
+  /// Throws 42P16 if the partition key uses the column.
+  func checkIsOutsidePartitionKey(_ name: String) throws {
+    guard partitionKey?.usedColumns.contains(where: { column($0).name == name }) == true else { return }
+    throw SQLError(
+      .invalidTableDefinition,
+      "cannot change column \"\(name)\" because it is part of the partition key of relation \"\(self.name)\"")
   }
 }

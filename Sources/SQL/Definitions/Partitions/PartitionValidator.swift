@@ -68,7 +68,7 @@ struct PartitionValidator {
         narrowed.parentColumns = try partition.columnIDs(key.parentColumns, of: ancestor)
         narrowed.parentIndex = index.oid
         let referencing = try editor.locking(.againstWriters).lockTable(child.oid)
-        _ = try editor.locking(.againstWriters).lockDescendants(of: child.oid)
+        try editor.locking(.againstWriters).hierarchy.lockPartitions(below: child.oid)
         try editor.rebuilder.lookUpParents(by: narrowed, of: referencing) { found, _ in
           guard found.missing.count < found.values.count else { return }
           var error = SQLError(

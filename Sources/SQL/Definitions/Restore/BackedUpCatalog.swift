@@ -176,7 +176,7 @@ final class BackedUpCatalog {
   /// A restored table keeps only the parents and children that are restored with it.
   private func cutHierarchies() {
     let included = Set(selected.map { $0.oid })
-    for var table in tables where table.isInHierarchy {
+    for var table in tables where table.usesInheritance {
       for oid in table.parents where !included.contains(oid) {
         if let parent = objects[oid] as? TableDescriptor { cutInheritance.append((table, parent)) }
       }

@@ -46,9 +46,9 @@ struct ShardingEditor {
     try alter(found, lists, regroups: regroups) { try editor.lockIndexableTable(name) }
     guard regroups, found.isPartitioned, !name.isOnly else { return }
     // Each level follows the one above it, whose change `lockTable` makes visible.
-    for oid in try editor.lockDescendants(of: found.oid).map(\.oid) {
+    for oid in try editor.hierarchy.lockPartitions(below: found.oid).map(\.oid) {
       let partition = try editor.lockTable(oid)
-      try editor.access.requireOwnership(of: editor.access.securable(.table(partition)))
+      try editor.requireOwnership(of: partition)
       try alter(partition, lists, regroups: true) { partition }
     }
   }

@@ -83,28 +83,25 @@ struct TriggerEditor {
     try editor.refresh()
   }
 
-  /// ENABLE TRIGGER and DISABLE TRIGGER.
-  func setMode(_ mode: TriggerMode, of selection: Syntax.TriggerSelection, on oid: OID, isOnly: Bool) throws {
-    try editor.updateTable(oid) { table in
-      var positions = Array(table.triggers.indices)
-      if case .named(let name) = selection {
-        positions.removeAll { table.triggers[$0].name != name }
-        guard !positions.isEmpty else { throw Self.missing(name, on: table.name) }
-      }
-      for position in positions { table.triggers[position].mode = mode }
-      for position in positions where !isOnly {
-        try PartitionTriggers(editor).updateCopies(of: table.triggers[position].oid, below: oid) { $0?.mode = mode }
-      }
-      let keys = foreignKeys(concerning: table)
-      guard selection == .all, !keys.isEmpty else { return }
+  /// ENABLE TRIGGER and DISABLE TRIGGER. `oid` is the `named` table, or a partition below it, of whose triggers only the copies change.
+  func setMode(_ mode: TriggerMode, of selection: Syntax.TriggerSelection, on oid: OID, named: TableDescriptor) throws {
+    var selected = named.triggers
+    if case .named(let name) = selection {
+      selected.removeAll { $0.name != name }
+      guard !selected.isEmpty else { throw Self.missing(name, on: named.name) }
+    }
+    let names: [String] = selected.filter { oid == named.oid || $0.isForEachRow }.map { $0.name }
+    let changesKeys = selection == .all && !foreignKeys(concerning: named).isEmpty
+    if changesKeys {
       try editor.access.require("permission denied: only a superuser can enable or disable foreign keys") {
         $0.isSuperuser
       }
-      table.disabledForeignKeys = mode == .disabled ? keys : nil
-      for var partition in try editor.lockDescendants(of: oid) where !isOnly {
-        partition.disabledForeignKeys = mode == .disabled ? foreignKeys(concerning: partition) : nil
-        try editor.save(.table(partition))
+    }
+    try editor.updateTable(oid) { table in
+      for (position, trigger) in table.triggers.enumerated() where names.contains(trigger.name) {
+        table.triggers[position].mode = mode
       }
+      if changesKeys { table.disabledForeignKeys = mode == .disabled ? foreignKeys(concerning: table) : nil }
     }
   }
 

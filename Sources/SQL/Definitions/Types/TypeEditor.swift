@@ -30,7 +30,7 @@ struct TypeEditor {
       }
       for change in changes { try apply(change, to: type.oid) }
       try TypedTables(editor).changeTables(of: type, cascades: cascades) {
-        try TableEditor(editor).alter($0, changes, ifExists: false)
+        try TableAlteration.run(changes, on: $0, ifExists: false, editor)
       }
     case .createDomain(let name, let value, let checks):
       try DomainEditor(editor).create(name, value: value, checks: checks)

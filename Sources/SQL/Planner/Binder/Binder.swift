@@ -214,7 +214,7 @@ package final class Binder {
   /// Whether the statement has several references to a table, or to the tables of its partition tree. All inheritance
   /// hierarchies count as one tree.
   func isReadAgain(_ table: TableDescriptor) -> Bool {
-    if table.isInHierarchy { return referencedTables.count { names.catalog.table($0)?.isInHierarchy == true } > 1 }
+    if table.usesInheritance { return referencedTables.count { names.catalog.table($0)?.usesInheritance == true } > 1 }
     guard table.isPartitioned || table.partitionOf != nil else { return referencedTables.count { $0 == table.oid } > 1 }
     let catalog = names.catalog
     func root(_ member: TableDescriptor) -> OID { catalog.stored.ancestors(of: member).last?.oid ?? member.oid }

@@ -12,7 +12,7 @@ struct RowTypeConversion {
     guard source.isComposite, let oid = source.base.dependency else { return [] }
     let catalog = binder.names.catalog
     guard let table = catalog.table(oid) else { return [] }
-    let above = catalog.stored.ancestors(of: table) + catalog.stored.inheritedTables(of: table)
+    let above = catalog.stored.tables(above: table)
     let definitions: [OID] = table.ofType.map { [$0] } ?? above.map { $0.oid }
     return definitions.compactMap { catalog.type(definedBy: $0) }
   }

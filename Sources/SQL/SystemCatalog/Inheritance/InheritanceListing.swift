@@ -14,20 +14,20 @@ enum InheritanceListing {
   static func describe(
     _ column: ColumnDescriptor, of table: TableDescriptor, in row: inout SystemTable.Row, _ catalog: StoredCatalog
   ) {
-    let count = catalog.parents(of: table, withColumn: column.name).count
+    let count = catalog.parents(of: table, with: .column(column.name)).count
     guard count > 0 else { return }
     row["attinhcount"] = .integer(count)
-    row["attislocal"] = .bool(column.isOnlyInherited != true)
+    row["attislocal"] = .bool(!table.onlyInherits(.column(column.name)))
   }
 
   /// Completes the rows that a table has in `pg_constraint`.
   static func describeConstraints(_ rows: inout [SystemTable.Row], of table: TableDescriptor, _ catalog: StoredCatalog)
   {
     for check in table.checks {
-      let count = catalog.parents(of: table, withCheck: check.name).count
+      let count = catalog.parents(of: table, with: .check(check.name)).count
       guard count > 0, let position = rows.firstIndex(where: { $0["conname"]?.string == check.name }) else { continue }
       rows[position]["coninhcount"] = .integer(count)
-      rows[position]["conislocal"] = .bool(check.isOnlyInherited != true)
+      rows[position]["conislocal"] = .bool(!table.onlyInherits(.check(check.name)))
     }
   }
 }

@@ -10,7 +10,7 @@ enum PartitionListing {
   static let tables: [SystemTable] = [
     SystemTable("pg_inherits", keys: ["inhrelid": .source, "inhparent": .partitioned]) { view in
       view.sources.userRelations.flatMap { (relation: Relation) -> [SystemTable.Row] in
-        if case .table(let table) = relation, table.isInHierarchy { return InheritanceListing.parentRows(of: table) }
+        if case .table(let table) = relation, table.usesInheritance { return InheritanceListing.parentRows(of: table) }
         guard let parent = relation.partitionParent else { return [] }
         return [["inhrelid": .integer(relation.identity.oid), "inhparent": .integer(parent), "inhseqno": .int(1)]]
       }

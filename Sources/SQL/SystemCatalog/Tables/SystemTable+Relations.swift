@@ -150,10 +150,6 @@ extension SystemTable {
         }
         var row = attributeRow(column, of: oid)
         column.addHints(to: &row)
-        if table.partitionOf != nil {
-          row["attislocal"] = .bool(false)
-          row["attinhcount"] = .int(1)
-        }
         InheritanceListing.describe(column, of: table, in: &row, view.catalog.stored)
         if let cell = column.missingValue {
           row["atthasmissing"] = .bool(true)

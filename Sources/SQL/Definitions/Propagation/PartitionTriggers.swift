@@ -12,7 +12,7 @@ struct PartitionTriggers {
 
   /// Copies a new or replaced trigger to all partitions below its table.
   func propagate(_ trigger: TriggerDescriptor, of table: TableDescriptor, replaces: Bool) throws {
-    if table.isInHierarchy { try InheritanceEditor.checkIsSupported(trigger) }
+    if table.usesInheritance { try InheritanceEditor.checkIsSupported(trigger) }
     guard table.isPartitioned || table.partitionOf != nil else { return }
     try PartitionRequirements.checkHasNoTransitionTables(trigger)
     guard trigger.isForEachRow else { return try updateCopies(of: trigger.oid, below: table.oid) { $0 = nil } }
@@ -51,7 +51,7 @@ struct PartitionTriggers {
   /// Changes the copies of a table's trigger on all levels below it. Setting a copy to nil removes it.
   func updateCopies(of trigger: OID, below oid: OID, _ change: (inout TriggerDescriptor?) -> Void) throws {
     var family: Set<OID?> = [trigger]
-    for table in try editor.lockDescendants(of: oid) {
+    for table in try editor.hierarchy.lockPartitions(below: oid) {
       var triggers = table.triggers
       guard let position = triggers.firstIndex(where: { family.contains($0.inheritedFrom) }) else { continue }
       var copy: TriggerDescriptor? = triggers.remove(at: position)

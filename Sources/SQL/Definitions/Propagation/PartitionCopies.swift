@@ -3,11 +3,11 @@ import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
 
-/// Gives partitions their copies of a parent's *parts*: checks, indexes, foreign keys and row triggers.
+/// Gives partitions their copies of a parent's indexes, foreign keys and row triggers. Inheritors get none of these.
 ///
-/// A partition that has an equivalent part adopts it. Otherwise it gets a new one, and passes that on to its own partitions. Every
+/// A partition that has an equivalent part uses it. Otherwise it gets a new one, and passes that on to its own partitions. Every
 /// table that stores rows thus has a complete descriptor, and is written like any other.
-struct PartitionInheritance {
+struct PartitionCopies {
   private let editor: SchemaEditor
   /// Whether no rows have to be checked or indexed.
   private let isEmpty: Bool
@@ -19,28 +19,31 @@ struct PartitionInheritance {
     self.isEmpty = isEmpty
   }
 
-  /// Runs a change of a locked table, and copies the checks, indexes and foreign keys that it adds to all partitions. With `isOnly`,
-  /// a new index is instead left invalid until an index of each partition is attached to it.
-  func propagatingNewParts(of oid: OID, isOnly: Bool = false, _ change: () throws -> Void) throws {
-    guard editor.names.catalog.table(oid)?.isPartitioned == true else { return try change() }
-    let known = Set(try editor.lockTable(oid).definedOIDs.joined())
-    try change()
-    var table = try editor.lockTable(oid)
-    try PartitionRequirements.checkConstraints(of: table)
-    guard !known.isSuperset(of: table.definedOIDs.joined()) else { return }
+  /// Brings the copies below a locked, partitioned table up to date after a change of its descriptor `old`. With `isOnly`, a new index
+  /// is instead left invalid until an index of each partition is attached to it.
+  func follow(_ changed: TableDescriptor, from old: TableDescriptor, isOnly: Bool = false) throws {
+    let oid = changed.oid
+    for key in changed.foreignKeys {
+      guard let before = old.foreignKeys.first(where: { $0.oid == key.oid }),
+        before.options != key.options || before.isValidated != key.isValidated
+      else { continue }
+      try updateCopies(ofKey: key.oid, below: oid) { copy in
+        copy?.options = key.options
+        if key.isValidated { copy?.isValidated = true }
+      }
+    }
+    let known = Set(old.allIndexes.map { $0.oid } + old.foreignKeys.map { $0.oid })
+    guard !known.isSuperset(of: changed.allIndexes.map { $0.oid } + changed.foreignKeys.map { $0.oid }) else { return }
     let partitions = editor.names.catalog.stored.partitions(of: oid)
     guard isOnly, !partitions.isEmpty else {
-      for partition in partitions { try inherit(from: table, except: known, to: partition.oid) }
+      for partition in partitions { try inherit(from: changed, except: known, to: partition.oid) }
       return try invalidateIncompleteIndexes(of: oid, except: known)
     }
-    for partition in partitions
-    where try !Self.columnsLackingNotNull(in: editor.lockTable(partition.oid), of: table).isEmpty {
-      throw SQLError.mustRecurse("constraint must be added to child tables too")
+    try editor.updateTable(oid) { table in
+      for index in table.allIndexes where !known.contains(index.oid) {
+        table.updateIndex(index.oid) { $0.isValid = false }
+      }
     }
-    for index in table.allIndexes where !known.contains(index.oid) {
-      table.updateIndex(index.oid) { $0.isValid = false }
-    }
-    try editor.save(.table(table))
   }
 
   /// A new index that has adopted an invalid one is itself invalid, until `PartitionIndexes` completes both.
@@ -53,8 +56,8 @@ struct PartitionInheritance {
     }
   }
 
-  /// Gives a new partition all parts of its parent.
-  func inheritAll(from parent: TableDescriptor, to oid: OID) throws {
+  /// Gives a new partition copies of all its parent's parts.
+  func copyAll(from parent: TableDescriptor, to oid: OID) throws {
     var attaching = self
     attaching.adoptsInvalidIndexes = false
     try attaching.inherit(from: parent, except: [], to: oid)
@@ -62,51 +65,26 @@ struct PartitionInheritance {
   }
 
   private func inherit(from parent: TableDescriptor, except known: Set<OID>, to oid: OID) throws {
-    let partition = try editor.lockTable(oid)
-    let copier = try DefinitionCopier(fromParent: parent, to: partition, editor)
-    try propagatingNewParts(of: oid) {
-      for name in try Self.columnsLackingNotNull(in: partition, of: parent) {
-        for table in try [partition] + editor.lockDescendants(of: oid) {
-          try ColumnEditor(editor).alter(name, of: table.oid, .setNotNull(true))
-        }
-      }
-      for check in parent.checks where !known.contains(check.oid) {
-        try editor.updateTable(oid) { try inherit(check, to: &$0, copier) }
-      }
+    let copier = try DefinitionCopier(fromParent: parent, to: editor.lockTable(oid), editor)
+    try passingOn(changesOf: oid) {
       for index in parent.allIndexes where !known.contains(index.oid) {
         try editor.updateTable(oid) { try inherit(index, to: &$0, copier) }
       }
     }
     // A key to the same tree is validated through the indexes of all partitions.
-    try propagatingNewParts(of: oid) {
+    try passingOn(changesOf: oid) {
       for key in parent.foreignKeys where !known.contains(key.oid) { try inherit(key, to: oid, copier) }
     }
   }
 
-  private static func columnsLackingNotNull(in partition: TableDescriptor, of parent: TableDescriptor) throws
-    -> [String]
-  {
-    let positions = try partition.positions(ofColumnsOf: parent)
-    return zip(parent.columns, positions).filter { $0.isNotNull && !partition.columns[$1].isNotNull }.map { $0.0.name }
-  }
-
-  /// A check is inherited if the parent has one with the same name.
-  private func inherit(_ check: CheckDescriptor, to table: inout TableDescriptor, _ copier: DefinitionCopier) throws {
-    if let own = table.checks.first(where: { $0.name == check.name }),
-      try copier.isSame(check.expression, as: own.expression)
-    {
-      guard own.isNoInherit != true, own.isValidated || !check.isValidated else {
-        throw SQLError(
-          .invalidObjectDefinition,
-          "constraint \"\(check.name)\" of partition \"\(table.name)\" is NO INHERIT or NOT VALID")
-      }
-      return
-    }
-    var inherited = check
-    inherited.isValidated = check.isValidated || isEmpty
-    inherited.comment = nil
-    try copier.add(inherited, to: &table)
-    if check.isValidated, !isEmpty { try editor.rebuilder.validate(table, checks: [check.name]) }
+  /// Runs a change of a partition, whose own partitions then follow.
+  private func passingOn(changesOf oid: OID, _ change: () throws -> Void) throws {
+    guard editor.names.catalog.table(oid)?.isPartitioned == true else { return try change() }
+    let old = try editor.lockTable(oid)
+    try change()
+    let table = try editor.lockTable(oid)
+    try PartitionRequirements.checkConstraints(of: table)
+    try follow(table, from: old)
   }
 
   private func inherit(_ index: IndexDescriptor, to table: inout TableDescriptor, _ copier: DefinitionCopier) throws {
@@ -117,9 +95,7 @@ struct PartitionInheritance {
       return table.updateIndex(own.oid) { $0.inheritedFrom = index.oid }
     }
     // The entries are computed with the rights of the partition's owner, so no other role may choose the code.
-    if !index.expressions.allSatisfy({ $0.objects.isEmpty }) {
-      try editor.access.requireOwnership(of: editor.access.securable(.table(table)))
-    }
+    if !index.expressions.allSatisfy({ $0.objects.isEmpty }) { try editor.requireOwnership(of: table) }
     var copy = try copier.copy(index, for: table)
     copy.inheritedFrom = index.oid
     try copier.add(copy, to: &table, isEmpty: isEmpty)
@@ -150,28 +126,10 @@ struct PartitionInheritance {
     if !isEmpty, !table.isPartitioned { try editor.rebuilder.validate(copy, of: editor.lockTable(oid)) }
   }
 
-  /// Adds the last `count` columns of a table to all of its partitions.
-  func addColumns(last count: Int, of parent: TableDescriptor) throws {
-    guard parent.isPartitioned else { return }
-    for old in try editor.lockDescendants(of: parent.oid) {
-      var table = old
-      for column in parent.columns.suffix(count) {
-        guard column.identity == nil else {
-          throw SQLError(.invalidTableDefinition, "cannot add an identity column to a table that has partitions")
-        }
-        table.lastColumn += 1
-        table.columns.append(column.inherited(id: table.lastColumn))
-      }
-      try ColumnEditor(editor).check(table.columns, newCount: 0)
-      try DefinitionCopier(fromParent: parent, to: table, editor).addGenerationExpressions(to: &table)
-      try ColumnEditor(editor).fillAndSave(&table, from: old)
-    }
-  }
-
   /// Changes the copies of a table's foreign key on all levels below it. Setting a copy to nil removes it.
   func updateCopies(ofKey key: OID, below oid: OID, _ change: (inout ForeignKeyDescriptor?) -> Void) throws {
     var family: Set<OID?> = [key]
-    for var table in try editor.lockDescendants(of: oid) {
+    for var table in try editor.hierarchy.lockPartitions(below: oid) {
       guard let position = table.foreignKeys.firstIndex(where: { family.contains($0.inheritedFrom) }) else { continue }
       var copy: ForeignKeyDescriptor? = table.foreignKeys.remove(at: position)
       family.insert(copy?.oid)

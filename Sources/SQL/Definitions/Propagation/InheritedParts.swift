@@ -3,14 +3,36 @@ import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
 
-/// Passes the new columns and checks of a table on to its inheritors.
+/// Passes the new columns and checks of a table on to its children, whether those are partitions or inheritors.
 ///
 /// A child that already has a part with the name keeps its own, which must be alike. Its children then have that part too, so the
 /// search ends there. That also covers a table that is reached on several paths.
 struct InheritedParts {
   private let editor: SchemaEditor
+  /// Whether no rows have to be checked or indexed.
+  private let isEmpty: Bool
+  private var catalog: StoredCatalog { editor.names.catalog.stored }
 
-  init(_ editor: SchemaEditor) { self.editor = editor }
+  init(_ editor: SchemaEditor, isEmpty: Bool = false) {
+    self.editor = editor
+    self.isEmpty = isEmpty
+  }
+
+  /// Runs a change of a locked table, and gives the tables below it what the change has added: columns, checks, the NOT NULL of a primary
+  /// key, and the `PartitionCopies`.
+  func passingOn(changesOf oid: OID, isOnly: Bool = false, _ change: () throws -> Void) throws {
+    guard catalog.table(oid)?.mayHaveChildren == true else { return try change() }
+    let old = try editor.lockTable(oid)
+    try change()
+    let table = try editor.lockTable(oid)
+    try PartitionRequirements.checkConstraints(of: table)
+    try addColumns(table.columns.filter { $0.id > old.lastColumn }, below: oid)
+    try addChecks(table.checks.filter { $0.isNoInherit != true && !old.has(.check($0.name)) }, below: oid)
+    if old.declaredPrimaryKey == nil, let key = table.declaredPrimaryKey {
+      for column in key.columns { try addNotNull(to: table.column(column.id).name, below: old, isOnly: isOnly) }
+    }
+    if table.isPartitioned { try PartitionCopies(editor, isEmpty: isEmpty).follow(table, from: old, isOnly: isOnly) }
+  }
 
   /// Visits the children of a table, and continues below each child with the names that `visit` returns for it.
   private func descend(
@@ -21,26 +43,26 @@ struct InheritedParts {
     while let next = pending.popLast() {
       guard !next.names.isEmpty else { continue }
       let parent = try editor.lockTable(next.parent)
-      for oid in parent.children {
+      for oid in catalog.children(of: parent).map({ $0.oid }) {
         let child = try editor.lockTable(oid)
-        try editor.require(.ownership, to: .table(child))
-        pending.append((oid, try visit(child, parent, next.names)))
+        try editor.requireOwnership(of: child)
+        let added = try visit(child, parent, next.names)
+        if child.mayHaveChildren { pending.append((oid, added)) }
       }
     }
   }
 
   // MARK: - Columns
 
-  /// Adds the last `count` columns of a table to its inheritors. Throws 42P16 for an identity column.
-  func addColumns(last count: Int, of table: TableDescriptor) throws {
-    guard table.hasChildren else { return }
-    guard table.columns.suffix(count).allSatisfy({ $0.identity == nil }) else {
-      throw SQLError(.invalidTableDefinition, "cannot add an identity column to a table that has child tables")
-    }
-    try descend(from: table.oid, with: table.columns.suffix(count).map { $0.name }) { old, parent, names in
+  /// Throws 42P16 for an identity column.
+  private func addColumns(_ columns: [ColumnDescriptor], below oid: OID) throws {
+    try descend(from: oid, with: columns.map { $0.name }) { old, parent, names in
       var child = old
       var added: [ColumnDescriptor] = []
       for column in parent.columns where names.contains(column.name) {
+        guard column.identity == nil else {
+          throw SQLError(.invalidTableDefinition, "cannot add an identity column to a table that has child tables")
+        }
         if let own = old.columns.first(where: { $0.name == column.name }) {
           try own.checkHasType(of: column)
           editor.notices.add("merging definition of column \"\(column.name)\" for child \"\(child.name)\"")
@@ -48,7 +70,7 @@ struct InheritedParts {
         }
         child.lastColumn += 1
         var copy = column.inherited(id: child.lastColumn)
-        copy.isOnlyInherited = true
+        copy.isOnlyInherited = child.markOfInheritedPart
         child.columns.append(copy)
         added.append(column)
       }
@@ -64,44 +86,40 @@ struct InheritedParts {
     }
   }
 
-  // MARK: - Constraints
+  /// `old` is the parent before its primary key has made the column NOT NULL.
+  private func addNotNull(to column: String, below old: TableDescriptor, isOnly: Bool) throws {
+    let targets = try Propagation(from: old.oid, isOnly: isOnly, editor).tablesBelow { _ in
+      ChangeScope.of(.alterColumn(column, .setNotNull(true)), on: old, in: catalog)
+    }
+    for oid in targets { try ColumnEditor(editor).alter(column, of: oid, .setNotNull(true)) }
+  }
 
-  /// Runs a change of a locked table. Its inheritors get the checks that the change adds, and the NOT NULL of a new primary key.
-  func propagatingConstraints(of oid: OID, isOnly: Bool, _ change: () throws -> Void) throws {
-    guard editor.names.catalog.table(oid)?.hasChildren == true else { return try change() }
-    let old = try editor.lockTable(oid)
-    try change()
-    let table = try editor.lockTable(oid)
-    let added: [String] = table.checks.filter { $0.isNoInherit != true && old.inheritableCheck($0.name) == nil }.map {
-      $0.name
-    }
-    guard !isOnly else {
-      guard added.isEmpty else { throw SQLError.mustRecurse("constraint must be added to child tables too") }
-      return
-    }
-    try addChecks(named: added, below: oid)
-    guard old.declaredPrimaryKey == nil, let key = table.declaredPrimaryKey else { return }
-    for inheritor in try InheritanceEditor(editor).lockInheritors(of: oid) {
-      try editor.require(.ownership, to: .table(inheritor))
-      for part in key.columns {
-        try ColumnEditor(editor).alter(table.column(part.id).name, of: inheritor.oid, .setNotNull(true))
-      }
+  // MARK: - Checks
+
+  /// Gives a new child the checks of its parent. A child with rows must have them already. Throws 42710 or 42P17.
+  func inheritChecks(of parent: TableDescriptor, by oid: OID) throws {
+    let checks = parent.checks.filter { $0.isNoInherit != true }
+    guard !checks.isEmpty else { return }
+    try editor.updateTable(oid) { child in
+      for check in checks { _ = try inherit(check, of: parent, by: &child) }
     }
   }
 
-  private func addChecks(named names: [String], below oid: OID) throws {
-    try descend(from: oid, with: names) { old, parent, names in
+  private func addChecks(_ checks: [CheckDescriptor], below oid: OID) throws {
+    try descend(from: oid, with: checks.map { $0.name }) { old, parent, names in
       var child = old
       let added = try names.compactMap(parent.inheritableCheck).filter { try inherit($0, of: parent, by: &child) }
       guard !added.isEmpty else { return [] }
-      try editor.rebuilder.validate(child, checks: added.filter { $0.isValidated }.map { $0.name })
+      if !isEmpty { try editor.rebuilder.validate(child, checks: added.filter { $0.isValidated }.map { $0.name }) }
       try editor.save(.table(child))
       return added.map { $0.name }
     }
   }
 
   /// Gives a child a copy of a check, and does not validate it. Returns false if the child already has one. Throws 42710 or 42P17.
-  func inherit(_ check: CheckDescriptor, of parent: TableDescriptor, by child: inout TableDescriptor) throws -> Bool {
+  private func inherit(_ check: CheckDescriptor, of parent: TableDescriptor, by child: inout TableDescriptor) throws
+    -> Bool
+  {
     let copier = try DefinitionCopier(fromParent: parent, to: child, editor)
     if let own = child.checks.first(where: { $0.name == check.name }),
       try copier.isSame(check.expression, as: own.expression)
@@ -110,8 +128,9 @@ struct InheritedParts {
       return false
     }
     var copy = check
+    copy.isValidated = check.isValidated || isEmpty
     copy.comment = nil
-    copy.isOnlyInherited = true
+    copy.isOnlyInherited = child.markOfInheritedPart
     try copier.add(copy, to: &child)
     return true
   }
@@ -137,6 +156,9 @@ struct InheritedParts {
 }
 
 extension TableDescriptor {
+  /// The `isOnlyInherited` of a new inherited part. A partition does not store it.
+  fileprivate var markOfInheritedPart: Bool? { partitionOf == nil ? true : nil }
+
   /// Throws 42P17 if a generated column, from this position on, uses another one. A child can generate a column that its parent does not.
   func checkInputsOfGeneratedColumns(from position: Int = 0) throws {
     for input in columns[position...].flatMap({ $0.generation?.columns ?? [] }).map(column)
