@@ -272,7 +272,7 @@
     /// A commit that has checked a foreign key against a cached table has no deadline.
     case commitAfterRevocation = "commit-after-revocation"
     /// A commit in one phase under a session's advisory lock has no deadline.
-    case advisoryCommitNotFenced = "advisory-commit-not-fenced"
+    case advisoryCommitWithoutDeadline = "advisory-commit-without-deadline"
     /// A run is proposed although another transaction has locked one of its keys.
     case runIgnoresLocks = "run-ignores-locks"
     /// A lock does not wait for the runs that are on their way through the log.

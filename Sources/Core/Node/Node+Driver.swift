@@ -216,7 +216,7 @@ extension Node {
   /// Returns whether a tree references the page and an unmodified copy is in memory, so that bit rot would not lose it.
   package func isCleanInMemory(_ page: PageID) -> Bool { lane.store.isCleanInMemory(page) }
   /// Whether a peer has reported that the data directory is a stale copy.
-  package var isOutdated: Bool { fencing.state.memory.rejectedBy != nil }
+  package var isOutdated: Bool { staleDisks.state.memory.rejectedBy != nil }
   /// The number of corrupt replicas that are waiting for repair.
   package var corruptReplicas: Int { replicaSet.readySet.corruptReplicas }
   /// The number of shards that have lost part of their log to damage and have not recovered it yet.
@@ -284,7 +284,7 @@ extension Node {
   /// Changes whenever the link to another datacenter does.
   package var linkEpoch: UInt64 { lane.catalog.linkEpoch }
   /// Whether this lane rejects clients' writes, for its cluster's role or for lack of a lease.
-  package var isFenced: Bool { lane.isFenced }
+  package var rejectsClientWrites: Bool { lane.rejectsClientWrites }
   package var isPrimaryWithoutLease: Bool { lane.isPrimaryWithoutLease }
   package var failoverProblem: String? { failover.problem }
   package var linkActivity: LinkActivity { linkRunner.activity }
@@ -336,7 +336,7 @@ extension Node {
   package func hears(_ peer: NodeID) -> Bool { peerSet.isHeard(peer) }
 
   /// Whether a write of the `peers` file is in flight. A stopping process waits for it.
-  package var isWritingPeerMemory: Bool { fencing.state.isWriting }
+  package var isWritingPeerMemory: Bool { staleDisks.state.isWriting }
 
   /// Whether committed entries are left after this turn's apply budget. A later `.tick` continues with them.
   package var hasMoreToApply: Bool { applier.applyDeadline != .never }

@@ -89,7 +89,7 @@ package final class Node {
   let spaceBudget: SpaceBudget
   let activity: ShardActivity
   let peerSet: PeerSet
-  let fencing: DiskFencing
+  let staleDisks: StaleDiskGuard
   let liveness: Liveness
   let peerRelay: PeerRelay
   let renderer: ReplyRenderer
@@ -168,7 +168,7 @@ package final class Node {
     spaceBudget = SpaceBudget(lane: lane, replicaSet: replicaSet, loan: diskLoan)
     activity = ShardActivity(lane: lane)
     peerSet = PeerSet(lane: lane, boot: start.boot)
-    fencing = DiskFencing(lane: lane, peerSet: peerSet, start: start)
+    staleDisks = StaleDiskGuard(lane: lane, peerSet: peerSet, start: start)
     liveness = Liveness(lane: lane, peerSet: peerSet)
     peerRelay = PeerRelay(lane: lane, peerSet: peerSet)
     renderer = ReplyRenderer(lane: lane, replicaSet: replicaSet, peerSet: peerSet)
@@ -225,14 +225,14 @@ package final class Node {
     linkRunner = LinkRunner(
       lane: lane, peerSet: peerSet, client: transactions.client, coordinator: transactions.coordinator)
     failover = Failover(lane: lane, router: router, runner: linkRunner)
-    versionGuard = VersionGuard(lane: lane, fencing: fencing, client: transactions.client)
+    versionGuard = VersionGuard(lane: lane, staleDisks: staleDisks, client: transactions.client)
     let upgrades = UpgradeService(
       lane: lane, peerSet: peerSet, router: router, linkRunner: linkRunner, versionGuard: versionGuard)
-    quarantineKeeper = QuarantineKeeper(lane: lane, fencing: fencing)
+    quarantineKeeper = QuarantineKeeper(lane: lane, staleDisks: staleDisks)
     settingsFollower = SettingsFollower(lane: lane, liveness: liveness, quarantine: quarantineKeeper)
     let settingsService = SettingsService(
       lane: lane, router: router, client: transactions.client, follower: settingsFollower)
-    plaintextGuard = PlaintextGuard(lane: lane, peerSet: peerSet, fencing: fencing)
+    plaintextGuard = PlaintextGuard(lane: lane, peerSet: peerSet, staleDisks: staleDisks)
     catchUpPacer = CatchUpPacer(lane: lane, spaceBudget: spaceBudget, raftDriver: raftDriver)
     snapshotSender = SnapshotSender(
       lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet, applier: applier)
@@ -319,7 +319,8 @@ package final class Node {
         pageLoader: pageLoader, pacer: pacer),
       clientLeases: clientLeases, retention: retentionAdmission)
     peerDispatcher = PeerDispatcher(
-      lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, peerRelay: peerRelay, fencing: fencing,
+      lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, peerRelay: peerRelay,
+      staleDisks: staleDisks,
       router: router,
       rerouter: rerouter, raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender,
       checkpointer: checkpointer, salvager: salvager, snapshotReceiver: snapshotReceiver,
@@ -341,7 +342,7 @@ package final class Node {
         readPath: readPath, client: transactions.client, coordinator: transactions.coordinator, readIndexes: readIndexes
       ), clientLeases: clientLeases)
     turns = TurnScheduler(
-      lane: lane, replicaSet: replicaSet, peerSet: peerSet, fencing: fencing, liveness: liveness, router: router,
+      lane: lane, replicaSet: replicaSet, peerSet: peerSet, staleDisks: staleDisks, liveness: liveness, router: router,
       terminator: terminator, raftDriver: raftDriver, leadership: leadership, timestamps: timestamps,
       proposer: proposer, readAhead: readAhead, pacer: pacer, applier: applier, historyGC: historyGC,
       transactions: transactions,
@@ -400,7 +401,7 @@ package final class Node {
     case .pageReadFailed(let read, let errno): repair.pageReadFailed(read, errno)
     case .scrubReadFailed(let read, let errno): scrubber.scrubReadFailed(read, errno)
     case .peerMemoryWritten(let isDurable):
-      fencing.peerMemoryWriteFinished(isDurable: isDurable)
+      staleDisks.peerMemoryWriteFinished(isDurable: isDurable)
       quarantineKeeper.update()
     case .drainRequested: leadership.drain()
     case .closeRequested: close()
@@ -446,7 +447,7 @@ package final class Node {
     lane.beginClosing()
     terminator.finishAllAtClose()
     sessions.finishAll()
-    fencing.writeSoon()
+    staleDisks.writeSoon()
     raftDriver.journalStep(.shutdown)
   }
 
@@ -461,7 +462,7 @@ package final class Node {
     spaceBudget.checkInvariants()
     activity.checkInvariants()
     peerSet.checkInvariants()
-    fencing.checkInvariants()
+    staleDisks.checkInvariants()
     liveness.checkInvariants()
     quarantineKeeper.checkInvariants()
     peerRelay.checkInvariants()

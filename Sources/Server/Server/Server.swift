@@ -429,7 +429,7 @@ package final class Server {
     sql.sessions.releaseUnused(at: now)
     if phase != .opening {
       clients.access.auditor.tick(
-        at: now, isFirstLane: lanes.isFirst, isWritable: node.isReady && !node.isFenced)
+        at: now, isFirstLane: lanes.isFirst, isWritable: node.isReady && !node.rejectsClientWrites)
     }
     health.observe(at: now)
     if phase != .opening { process?.reportStatus() }

@@ -117,7 +117,7 @@ struct StartedMigration {
 
   /// Removes the fence that an interrupted return to the source has left in the target. The phase must not be `returned`.
   func reopenTarget() throws {
-    let fence = WriteFence(database: target)
+    let fence = WriteBlocker(database: target)
     guard try fence.exists() else { return }
     try fence.remove()
     Console.note("FileStore accepts writes again.")
@@ -134,7 +134,7 @@ struct StartedMigration {
   /// Records a phase, and opens or closes the source's fence with it. It uses `session` if the usual one may be unusable.
   mutating func enter(_ phase: MigrationRecord.Phase, using session: MigratedDatabase? = nil) throws {
     record.phase = phase
-    let fence = WriteFence(database: source).statement(isOpen: phase == .following || phase == .returned)
+    let fence = WriteBlocker(database: source).statement(isOpen: phase == .following || phase == .returned)
     try (session ?? source).query("\(fence); \(record.updateStatement)")
   }
 }

@@ -75,7 +75,7 @@ extension FuzzTarget {
       try cursor.advance()
     }
     var built = builder.finish()
-    EntryBuilder.stamp(&built, try EntryCursor(payload).version, isFenced: cursor.isFenced)
+    EntryBuilder.stamp(&built, try EntryCursor(payload).version, rejectsClientWrites: cursor.rejectsClientWrites)
     return built + payload.dropFirst(built.count)
   }
 

@@ -32,7 +32,7 @@ final class TableGrants {
     /// No lease is granted under this mark any more.
     case revoking(Timestamp)
     /// All leases are gone, and the deadlines of their commits are being passed.
-    case fencing(Timestamp)
+    case passingDeadlines(Timestamp)
     /// The mark is being removed.
     case ending(Timestamp)
   }
@@ -49,7 +49,7 @@ final class TableGrants {
   /// The mark that is being revoked.
   fileprivate var revokedMark: Timestamp? {
     switch phase {
-    case .revoking(let mark), .fencing(let mark), .ending(let mark): mark
+    case .revoking(let mark), .passingDeadlines(let mark), .ending(let mark): mark
     case .unused, .watching, .granting: nil
     }
   }
@@ -112,7 +112,8 @@ final class TableLeaseGrantor {
 
   /// Executes `ShardRequest.Action.leaseTable` for a lane.
   func grant(on table: TableID, in replica: Replica, to holder: NodeID) throws(PageMissing) -> ShardResponse {
-    guard settings.cachesTables(at: lane.catalog.clusterVersion), !lane.isFenced, replica.canRead(at: lane.now),
+    guard settings.cachesTables(at: lane.catalog.clusterVersion), !lane.rejectsClientWrites,
+      replica.canRead(at: lane.now),
       replica.machine.ownsWhole(table), lane.catalog.mayCache(table)
     else { return .declined }
     let state = state(of: table, in: replica)
@@ -249,7 +250,7 @@ final class TableLeaseGrantor {
     }
     if case .revoking = state.phase {
       guard !revokeLeases(on: table, state, in: replica) else { return resume(after: Self.checkInterval) }
-      state.phase = .fencing(mark)
+      state.phase = .passingDeadlines(mark)
     }
     guard case .ending = state.phase else {
       return client.call(.takeTimestamps(UInt32(CommitDeadline.span)), until: lane.now + Self.requestTime) { reply in

@@ -76,7 +76,7 @@ final class TableLeaseHolder {
   /// Requests a lease if the table is wanted. The request must be due.
   func renew(_ state: CachedTableState) {
     guard state.misses == Self.missesMin else { return }
-    guard !lane.isFenced, lane.catalog.mayCache(state.table) else {
+    guard !lane.rejectsClientWrites, lane.catalog.mayCache(state.table) else {
       return state.holder.pause(until: lane.now + Self.failurePause)
     }
     let sent = state.holder.beginRequest(at: lane.now)

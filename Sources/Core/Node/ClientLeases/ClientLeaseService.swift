@@ -73,7 +73,8 @@ final class ClientLeaseService {
 
   /// Returns nil unless the replica can keep the leases now.
   private func conditions(of replica: Replica, _ table: Table) -> Conditions? {
-    guard replica.isLeader, !replica.lacksState, replica.machine.ownsWhole(table.id), !lane.isFenced, !lane.isClosing
+    guard replica.isLeader, !replica.lacksState, replica.machine.ownsWhole(table.id), !lane.rejectsClientWrites,
+      !lane.isClosing
     else { return nil }
     return Conditions(
       table: table.id, shard: replica.shard, term: replica.raft.term, linkEpoch: lane.catalog.linkEpoch,
@@ -107,7 +108,7 @@ final class ClientLeaseService {
       let keeper = review()
       keeper?.tick()
       guard ledReplica() != nil else { return }
-      let isIdle = keeper.map { $0.ledger?.count == 0 } ?? lane.isFenced
+      let isIdle = keeper.map { $0.ledger?.count == 0 } ?? lane.rejectsClientWrites
       setTimer(at: lane.now + (isIdle ? Self.idleInterval : LeaseLedger.tick))
     }
   }
@@ -124,7 +125,7 @@ final class ClientLeaseService {
     case .delete: sqlTables.run(handle)
     default:
       guard let keeper = review() else {
-        return router.finish(handle, lane.isFenced ? Reply(.standby(lane.catalog.link)) : .staleRoute)
+        return router.finish(handle, lane.rejectsClientWrites ? Reply(.standby(lane.catalog.link)) : .staleRoute)
       }
       keeper.handle(handle, call)
     }

@@ -68,7 +68,7 @@ struct JobProgress {
   /// Since when all commands have been rejected because of running transactions. Nil if the last one was not.
   var awaitsTransactionsSince: Instant?
   /// Why this leader has sent a merge's fence instead of its freeze.
-  var fenceReason: String?
+  var reasonAgainstFreeze: String?
   /// The state of the tally that prepares a split or detach, according to the shard's last reply.
   var tally = ShardLayout.TallyState.reading(progress: 0)
 }
@@ -184,7 +184,7 @@ final class JobRunner {
     let command = command(for: job, progress, nodes)
     progress.sentAt = lane.now
     if job.kind == .merge, progress.step == .first, command != nil {
-      progress.fenceReason = mergeObstacle(job, nodes) ?? progress.fenceReason
+      progress.reasonAgainstFreeze = mergeObstacle(job, nodes) ?? progress.reasonAgainstFreeze
     }
     progress.dueAt =
       command != nil
@@ -318,8 +318,8 @@ final class JobRunner {
   }
 
   /// Returns why the right shard of a merge was fenced instead of frozen.
-  private func reasonForFence(of job: Job) -> String {
-    if let reason = jobs.progress[job.id]?.fenceReason { return reason }
+  private func reasonAgainstFreeze(of job: Job) -> String {
+    if let reason = jobs.progress[job.id]?.reasonAgainstFreeze { return reason }
     let limit = placementAdvisor.mergedBytesMax
     if let right = replicaSet.replica(job.other)?.place.report, right.bytes + right.retainedBytes > limit {
       return "shard \(job.other.rawValue) is too large: it has \(right.bytes) bytes of rows and "
@@ -399,7 +399,7 @@ final class JobRunner {
         "the shard's members changed, or its leader has no disk space for a copy of its old versions and records"
           + (lane.catalog.clusterVersion >= .third ? "" : ", or it has over 128 MiB of idempotency records"))
     }
-    return span.isFrozen ? .read(from: []) : cancelledStep(reasonForFence(of: job))
+    return span.isFrozen ? .read(from: []) : cancelledStep(reasonAgainstFreeze(of: job))
   }
 
   private func schedule(_ nodes: [NodeView], beside running: [Job]) {

@@ -54,7 +54,7 @@ final class ReshardingAdmission {
       return hold(handle, for: delay)
     }
     // A standby's writers take no locks. `TransactionParticipant.drain` holds them back once the command has been rejected.
-    guard !lane.catalog.isFenced, let change = change(by: checked, in: replica) else {
+    guard !lane.catalog.rejectsClientWrites, let change = change(by: checked, in: replica) else {
       return writePath.plan(replica, handle, request)
     }
     router.setStage(.waitingForLock, of: handle)

@@ -50,10 +50,10 @@ extension Lane {
   @inline(__always) var lacksLease: Bool { catalog.leaseTerm.map { lease.term != $0 || now >= lease.expiry } ?? false }
 
   /// Whether clients may not write, because the cluster is not the primary or may have been replaced.
-  @inline(__always) var isFenced: Bool { catalog.wasLinked && (catalog.isFenced || lacksLease) }
+  @inline(__always) var rejectsClientWrites: Bool { catalog.wasLinked && (catalog.rejectsClientWrites || lacksLease) }
 
   /// Whether this lane is in the role of a primary, whose reads are linearizable, but may have been replaced.
-  @inline(__always) var isPrimaryWithoutLease: Bool { lacksLease && !catalog.isFenced }
+  @inline(__always) var isPrimaryWithoutLease: Bool { lacksLease && !catalog.rejectsClientWrites }
 
   /// Returns what a lane without a lease replies in place of a success, or nil if the operation is not a client's write.
   @inline(never) func problem(acknowledging operation: Operation) -> Problem? {
@@ -62,7 +62,8 @@ extension Lane {
     }
     // The transactions of a standby only read.
     guard case .on(_, let step) = call.action, catalog.link?.phase.isStandby == false else { return nil }
-    return step == .commit || call.commitsAfterStatement || step == .status && !catalog.isFenced ? .leaseEnded : nil
+    return step == .commit || call.commitsAfterStatement || step == .status && !catalog.rejectsClientWrites
+      ? .leaseEnded : nil
   }
 }
 

@@ -298,7 +298,7 @@ final class ReplicaSet {
 
   /// Returns whether the followers of a shard serve linearizable reads at all (Docs/Decisions/0196).
   func offersReads(_ replica: Replica) -> Bool {
-    lane.catalog.clusterVersion >= .third && replica !== lane.system && !lane.isFenced
+    lane.catalog.clusterVersion >= .third && replica !== lane.system && !lane.rejectsClientWrites
   }
 
   /// Returns whether a follower's applied state can be read now. That says nothing about how current the state is.

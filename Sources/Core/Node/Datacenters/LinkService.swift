@@ -405,14 +405,14 @@ extension Catalog {
   @inline(never) func linkRejection(of operation: Operation) -> Problem? {
     guard let link else { return nil }
     // This spares a write the trip to the log, where the oracle's mark would make it fail.
-    if isFenced, operation.needsPrimary { return .standby(link) }
+    if rejectsClientWrites, operation.needsPrimary { return .standby(link) }
     switch operation {
     case .transaction(let call):
-      if isFenced, case .on(let id, _) = call.action, link.isForeign(id.begin) {
+      if rejectsClientWrites, case .on(let id, _) = call.action, link.isForeign(id.begin) {
         return .standby(link, rejects: "calls about the primary's transactions")
       }
     case .snapshot(let timestamp, _) where link.isForeign(timestamp):
-      if isFenced { return .standby(link, rejects: "reads at the primary's timestamps") }
+      if rejectsClientWrites { return .standby(link, rejects: "reads at the primary's timestamps") }
       return Problem(.snapshotTooOld, "The snapshot \(timestamp) belongs to the other datacenter. Take a new one here.")
     case .feed(.open(let options)) where options.after.map(link.isForeign) == true:
       return .cursorTooOld(because: "it belongs to the other datacenter")

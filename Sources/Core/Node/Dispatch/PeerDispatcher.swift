@@ -13,7 +13,7 @@ final class PeerDispatcher {
   private let activity: ShardActivity
   private let peerSet: PeerSet
   private let peerRelay: PeerRelay
-  private let fencing: DiskFencing
+  private let staleDisks: StaleDiskGuard
   private let router: RequestRouter
   private let rerouter: Rerouter
   let forwardAudit: ForwardAudit
@@ -38,7 +38,7 @@ final class PeerDispatcher {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity, peerSet: PeerSet, peerRelay: PeerRelay,
-    fencing: DiskFencing,
+    staleDisks: StaleDiskGuard,
     router: RequestRouter, rerouter: Rerouter, raftDriver: RaftDriver, timestamps: TimestampClient,
     snapshotSender: SnapshotSender, checkpointer: Checkpointer, salvager: Salvager, snapshotReceiver: SnapshotReceiver,
     consistencyChecker: ConsistencyChecker, upgrades: UpgradeService, plaintextGuard: PlaintextGuard,
@@ -52,7 +52,7 @@ final class PeerDispatcher {
     self.activity = activity
     self.peerSet = peerSet
     self.peerRelay = peerRelay
-    self.fencing = fencing
+    self.staleDisks = staleDisks
     self.router = router
     self.rerouter = rerouter
     forwardAudit = ForwardAudit(lane: lane, peerSet: peerSet, router: router, rerouter: rerouter)
@@ -92,7 +92,7 @@ final class PeerDispatcher {
 
   private func open(_ node: NodeID) {
     guard peerSet.markOpen(node) else { return }
-    fencing.sendStarts(to: node)
+    staleDisks.sendStarts(to: node)
     plaintextGuard.announce(to: node)
     for replica in replicaSet.replicas { activity.noteChanged(replica) }
     reporter.reportSoon()
@@ -129,7 +129,7 @@ final class PeerDispatcher {
   }
 
   private func take(_ messages: inout [PeerMessage], _ envelope: PayloadEnvelope, from node: NodeID, isRelayed: Bool) {
-    guard fencing.admits(envelope, messages, from: node) else { return }
+    guard staleDisks.admits(envelope, messages, from: node) else { return }
     guard envelope.generation == lane.generation else {
       return receivedFromOtherGeneration(envelope, messages, from: node)
     }
@@ -212,7 +212,7 @@ final class PeerDispatcher {
     case .transactions(.expireFreshness(let round)): transactions.freshnessExpiry.requested(round, by: node)
     case .transactions(.freshnessExpired(let round)): transactions.freshnessExpiry.confirmed(round, by: node)
     case .trace(let message): lane.tracer.received(message, from: node, at: lane.now)
-    case .fencing(let message): fencing.handleMessage(message, by: node)
+    case .staleDisks(let message): staleDisks.handleMessage(message, by: node)
     case .checkpointing(let time): checkpointer.peerIsCheckpointing(node, for: time)
     case .relay(let message): handleRelayMessage(message, from: node)
     }
@@ -327,7 +327,7 @@ final class PeerDispatcher {
   private func receivedFromOtherGeneration(_ envelope: PayloadEnvelope, _ messages: [PeerMessage], from node: NodeID) {
     for message in messages {
       switch message {
-      case .statusRequest, .statusReply, .fencing, .diagnosticRequest, .diagnosticReply, .storage:
+      case .statusRequest, .statusReply, .staleDisks, .diagnosticRequest, .diagnosticReply, .storage:
         handle(message, from: node)
       case .recovery(let survivors) where envelope.generation > lane.generation && lane.fault == nil:
         if survivors.contains(lane.settings.me) {

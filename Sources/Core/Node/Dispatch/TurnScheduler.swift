@@ -16,7 +16,7 @@ final class TurnScheduler {
   private let lane: Lane
   private let replicaSet: ReplicaSet
   private let peerSet: PeerSet
-  private let fencing: DiskFencing
+  private let staleDisks: StaleDiskGuard
   private let liveness: Liveness
   private let router: RequestRouter
   private let terminator: RequestTerminator
@@ -61,7 +61,7 @@ final class TurnScheduler {
   private var lastTurn = (endedAt: Instant.zero, deadline: Instant.zero, tasksDueAt: Instant.never)
 
   init(
-    lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, fencing: DiskFencing, liveness: Liveness,
+    lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, staleDisks: StaleDiskGuard, liveness: Liveness,
     router: RequestRouter, terminator: RequestTerminator, raftDriver: RaftDriver, leadership: LeadershipTransfer,
     timestamps: TimestampClient, proposer: Proposer, readAhead: CommandReadAhead, pacer: BulkPacer,
     applier: Applier, historyGC: HistoryGC, transactions: Transactions,
@@ -77,7 +77,7 @@ final class TurnScheduler {
     self.lane = lane
     self.replicaSet = replicaSet
     self.peerSet = peerSet
-    self.fencing = fencing
+    self.staleDisks = staleDisks
     self.liveness = liveness
     self.router = router
     self.terminator = terminator
@@ -137,7 +137,7 @@ final class TurnScheduler {
       )
       earliest = min(earliest, max(lane.now, min(lane.tasks.dueAt, reencryptor.dueAt)))
       if lane.budget.hasDeniedWork { earliest = min(earliest, lane.now) }
-      if !peerSet.peers.isEmpty { earliest = min(earliest, liveness.heartbeats.dueAt, fencing.state.nextDeadline) }
+      if !peerSet.peers.isEmpty { earliest = min(earliest, liveness.heartbeats.dueAt, staleDisks.state.nextDeadline) }
     }
     earliest = min(earliest, spaceManager.hasMoreToReclaim ? lane.now : applier.applyDeadline)
     for round in statusCollector.statusRounds { earliest = min(earliest, round.deadline) }
@@ -217,7 +217,7 @@ final class TurnScheduler {
       settleTouched()
     }
     router.resetReplyBytes()
-    fencing.writePeerMemoryWhenDue()
+    staleDisks.writePeerMemoryWhenDue()
     leadership.reportDrained()
     if lane.tracer.hasEndedSpans { lane.effects.spans += lane.tracer.takeEndedSpans() }
     peerSet.sendOutboxes()

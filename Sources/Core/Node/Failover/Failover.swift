@@ -103,7 +103,9 @@ final class Failover {
     json.add("witness", settings.witness.clusterID)
     json.add("witness_endpoints", settings.witness.endpoints)
     json.add("max_data_loss_ms", UInt64(settings.maxDataLoss.wholeMilliseconds))
-    if !lane.catalog.isFenced { json.add("lease_ms", UInt64((lane.lease.expiry - lane.now).wholeMilliseconds)) }
+    if !lane.catalog.rejectsClientWrites {
+      json.add("lease_ms", UInt64((lane.lease.expiry - lane.now).wholeMilliseconds))
+    }
     json.add("problem", problem)
     return json.finish()
   }

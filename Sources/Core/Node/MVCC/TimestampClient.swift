@@ -49,7 +49,7 @@ struct TimestampGrant {
   let request: UInt64
   let first: Timestamp
   /// Whether clients' writes with these timestamps fail.
-  let isFenced: Bool
+  let rejectsClientWrites: Bool
   let replicas: [Replica]
   let reads: [Read]
 }
@@ -122,7 +122,7 @@ final class TimestampClient {
   /// Returns the first of `count` timestamps from the local oracle for a leading replica, or nil if none are available.
   func takeTimestamps(_ count: Int, for replica: Replica) -> Timestamp? {
     // The system shard needs no lease: if its entry commits, no other node can have led it in the meantime.
-    guard replica === system || system.raft.canServeRead(at: lane.now) && knowsFence else { return nil }
+    guard replica === system || system.raft.canServeRead(at: lane.now) && knowsLinkState else { return nil }
     if replica !== system { hasServed = true }
     #if PLANTED_BUGS
       if PlantedBug.prefetchedCommand.isPlanted, replica !== system { return takePrefetching(count, for: replica) }
@@ -147,7 +147,7 @@ final class TimestampClient {
 
   /// Returns a timestamp if this node runs the oracle.
   func takeFromLocalOracle() -> Timestamp? {
-    guard system.isLeader, system.raft.canServeRead(at: lane.now), knowsFence else { return nil }
+    guard system.isLeader, system.raft.canServeRead(at: lane.now), knowsLinkState else { return nil }
     hasServed = true
     return takeTimestamps(1)
   }
@@ -158,16 +158,16 @@ final class TimestampClient {
   }
 
   /// Whether the catalog has every fence of an earlier leader. Deletes must not wait for a catalog that lacks space.
-  private var knowsFence: Bool {
+  private var knowsLinkState: Bool {
     system.appliedTerm == system.raft.term || !lane.catalog.wasLinked && system.apply.applyStall == .space
   }
 
   /// Serves a timestamp request from another node or from this one. The reply has a body if the cluster is fenced.
   func performTakeTimestamps(_ count: UInt32) -> Reply {
-    guard knowsFence, let first = takeTimestamps(Int(count)) else { return Reply(.overloaded) }
+    guard knowsLinkState, let first = takeTimestamps(Int(count)) else { return Reply(.overloaded) }
     hasServed = true
     lane.statistics.oracleRequests += 1
-    var reply = Reply(outcome: .result, body: lane.isFenced ? [1] : [])
+    var reply = Reply(outcome: .result, body: lane.rejectsClientWrites ? [1] : [])
     reply.snapshot = first
     return reply
   }
@@ -292,7 +292,7 @@ final class TimestampClient {
       lastGranted = first + UInt64(request.count - 1)
       use(
         TimestampGrant(
-          request: request.number, first: first, isFenced: !reply.body.isEmpty,
+          request: request.number, first: first, rejectsClientWrites: !reply.body.isEmpty,
           replicas: exchange(&replicas, with: []), reads: request.reads))
     }
   }

@@ -73,7 +73,7 @@ final class DirectReads {
 
   private func canServe(_ replica: Replica) -> Bool {
     !replica.isGone && replica.canRead(at: lane.now) && !replica.apply.isInBatch && lane.fault == nil && !lane.isClosing
-      && !(system.machine.catalog.wasLinked && lane.isFenced) && !replicaSet.isUnrecoverable(replica)
+      && !(system.machine.catalog.wasLinked && lane.rejectsClientWrites) && !replicaSet.isUnrecoverable(replica)
   }
 
   /// Returns whether `Lane.catalog` has every change that has been committed.

@@ -404,7 +404,7 @@ final class ReadPath {
 
   /// The leader has been confirmed like that of any other read. The reply has no result if followers must not serve reads.
   @inline(never) private func replyWithReadIndex(_ replica: Replica, _ request: ReadIndexRequest) -> Reply {
-    guard !lane.isFenced, !replicaSet.isUnrecoverable(replica),
+    guard !lane.rejectsClientWrites, !replicaSet.isUnrecoverable(replica),
       var answer = ReadIndex(for: request, at: replica, now: lane.now)
     else { return Reply(outcome: .done) }
     // A cluster with a standby can lose its role without an entry in this shard's log.

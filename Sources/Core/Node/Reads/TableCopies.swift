@@ -52,7 +52,7 @@ final class TableCopies {
     if state.holder.isDue(at: lane.now) { lane.hooks.tableLeaseHolder.renew(state) }
     guard state.holder.isValid(at: lane.now), let copy = state.copy, let lease = state.lease, lane.fault == nil,
       !lane.isClosing,
-      !(lane.catalog.wasLinked && lane.isFenced)
+      !(lane.catalog.wasLinked && lane.rejectsClientWrites)
     else { return nil }
     return (copy, lease)
   }

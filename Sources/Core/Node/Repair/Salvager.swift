@@ -242,7 +242,7 @@ final class Salvager {
     while !cursor.isAtEnd {
       let (range, version) = (try cursor.current(), cursor.version)
       let ahead = salvage.borrowed.filter { replay.point.isBefore($0.point) }
-      replay.machine.isFenced = cursor.isFenced
+      replay.machine.rejectsClientWrites = cursor.rejectsClientWrites
       replay.machine.replay?.keysAhead = ahead.map { ($0.start, $0.end) }
       replay.machine.replay?.isAheadWithinEntry = ahead.contains { $0.point.index < entry.index }
       do throws(PrepareFailure) {

@@ -248,7 +248,7 @@ final class Applier {
     _ replica: Replica, _ entry: Entry, _ raw: UnsafeRawBufferPointer, _ cursor: inout EntryCursor
   ) throws(DecodeError) -> Bool {
     let (machine, lookahead, shard) = (replica.machine, lookahead, replica.shard)
-    machine.isFenced = cursor.isFenced
+    machine.rejectsClientWrites = cursor.rejectsClientWrites
     while !cursor.isAtEnd {
       let range = try cursor.command(raw)
       let ahead = try lookahead.prefetch(from: cursor.ordinal, shard, store)

@@ -168,15 +168,15 @@ final class Proposer {
       }
       // A request in flight would give the following batches older timestamps than this one.
       if replica.proposals.unstamped[0].request != 0 { replica.clearTimestampRequests() }
-      proposeFirst(of: replica, first, isFenced: lane.isFenced)
+      proposeFirst(of: replica, first, rejectsClientWrites: lane.rejectsClientWrites)
     }
   }
 
   /// Proposes the replica's first batch, with consecutive timestamps starting at `first`.
-  private func proposeFirst(of replica: Replica, _ first: Timestamp, isFenced: Bool) {
+  private func proposeFirst(of replica: Replica, _ first: Timestamp, rejectsClientWrites: Bool) {
     var batch = replica.proposals.unstamped.removeFirst()
     replica.proposals.unstampedBytes -= batch.payload.count
-    EntryBuilder.stamp(&batch.payload, first, isFenced: isFenced)
+    EntryBuilder.stamp(&batch.payload, first, rejectsClientWrites: rejectsClientWrites)
     timestamps.countOwnDemand(batch.handles.count)
     do throws(ProposalError) {
       let proposal = try raftDriver.propose(batch.payload, to: replica)
@@ -244,7 +244,7 @@ final class Proposer {
       replica.proposals.awaitsTimestamps = false
       if replica.isGone { continue }
       while let batch = replica.proposals.unstamped.first, batch.request == grant.request {
-        proposeFirst(of: replica, next, isFenced: grant.isFenced)
+        proposeFirst(of: replica, next, rejectsClientWrites: grant.rejectsClientWrites)
         next = next + UInt64(batch.handles.count)
       }
       if !replica.proposals.unstamped.isEmpty { timestamps.awaitTimestamps(replica) }

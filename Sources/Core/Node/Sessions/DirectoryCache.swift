@@ -28,7 +28,8 @@ final class DirectoryCache {
   func refresh() {
     let catalog = lane.catalog
     let current = Source(
-      generation: catalog.generation, nextTable: catalog.nextTable, isStandby: catalog.wasLinked && lane.isFenced,
+      generation: catalog.generation, nextTable: catalog.nextTable,
+      isStandby: catalog.wasLinked && lane.rejectsClientWrites,
       clusterVersion: catalog.clusterVersion)
     if current != source { rebuild(from: current) }
   }

@@ -23,7 +23,7 @@ final class LeaderSnapshots {
     _ read: SnapshotRead, in slot: TransactionSlot, _ limits: SessionCalls.Limits, until deadline: Instant,
     then done: @escaping SessionCalls.Completion
   ) {
-    guard !lane.catalog.isFenced else { return done(.success(.done)) }
+    guard !lane.catalog.rejectsClientWrites else { return done(.success(.done)) }
     guard areInOneShard(read.tables) else {
       return takeUsingCopies(read, in: slot, limits, until: deadline, then: done)
     }

@@ -175,12 +175,12 @@ final class NodeSession: LocalSession {
     }
     if run.request.freesSpace { slot.owned?.freesSpace = true }
     if case .commit = call {
-      components.advisoryLocks.fenceCommit(of: slot.transaction, in: id)
+      components.advisoryLocks.attachLease(of: slot.transaction, in: id)
       return components.calls.commit(in: slot) { [self] end in
         complete(run, SessionCalls.result(of: end), commits: true)
       }
     }
-    if case .commitOnce = call { components.advisoryLocks.fenceCommit(of: slot.transaction, in: id) }
+    if case .commitOnce = call { components.advisoryLocks.attachLease(of: slot.transaction, in: id) }
     let lockLimit = run.request.lockTimeout.map { lane.now + $0 } ?? .never
     if call.locks, let group = components.shortLocks.group(run.request.calls[run.results.count...], in: slot) {
       return lock(group, for: run, in: slot, until: lockLimit)

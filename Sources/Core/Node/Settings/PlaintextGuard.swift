@@ -49,7 +49,7 @@ package struct StorageClaim: Equatable, Sendable {
 final class PlaintextGuard {
   private let lane: Lane
   private let peerSet: PeerSet
-  private let fencing: DiskFencing
+  private let staleDisks: StaleDiskGuard
 
   /// The last claim of each node that has been in the node directory. Never iterated.
   private var claims: [NodeID: StorageClaim] = [:]
@@ -58,10 +58,10 @@ final class PlaintextGuard {
   /// A claim is repeated, because a message may be lost.
   private static let interval = Nanoseconds.seconds(1)
 
-  init(lane: Lane, peerSet: PeerSet, fencing: DiskFencing) {
+  init(lane: Lane, peerSet: PeerSet, staleDisks: StaleDiskGuard) {
     self.lane = lane
     self.peerSet = peerSet
-    self.fencing = fencing
+    self.staleDisks = staleDisks
   }
 
   /// Only lane 0 of a node can lead the system shard, so the other lanes take no part.
@@ -84,7 +84,7 @@ final class PlaintextGuard {
   private func protection(of member: Member) -> StorageProtection {
     guard member != lane.settings.me else { return lane.settings.storage }
     guard let claim = claims[member.node], claim.incarnation == member.incarnation,
-      claim.boot == fencing.state.memory.mark(of: member)?.boot
+      claim.boot == staleDisks.state.memory.mark(of: member)?.boot
     else { return .plaintext }
     return claim.protection
   }

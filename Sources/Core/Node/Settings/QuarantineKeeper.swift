@@ -13,16 +13,16 @@ import FSRaft
 /// Invariant: no promise that has yet to expire is longer than the quarantine that a restart would find.
 final class QuarantineKeeper {
   private let lane: Lane
-  private let fencing: DiskFencing
+  private let staleDisks: StaleDiskGuard
 
   /// The election timeout at the last update. The previous process may have promised as much as its quarantine.
   private var timeout: Nanoseconds
   /// When all promises that are longer than `timeout` have expired.
   private var longerPromisesExpireAt = Instant.zero
 
-  init(lane: Lane, fencing: DiskFencing) {
+  init(lane: Lane, staleDisks: StaleDiskGuard) {
     self.lane = lane
-    self.fencing = fencing
+    self.staleDisks = staleDisks
     timeout = lane.settings.raft.quarantine
   }
 
@@ -35,13 +35,15 @@ final class QuarantineKeeper {
       lane.tasks.at(longerPromisesExpireAt) { self.update() }
     }
     timeout = wanted
-    if wanted > fencing.state.memory.quarantine || lane.now >= longerPromisesExpireAt { fencing.setQuarantine(wanted) }
-    let guaranteed = fencing.state.guaranteedQuarantine
+    if wanted > staleDisks.state.memory.quarantine || lane.now >= longerPromisesExpireAt {
+      staleDisks.setQuarantine(wanted)
+    }
+    let guaranteed = staleDisks.state.guaranteedQuarantine
     if guaranteed != lane.settings.raft.quarantine { lane.settings.updateRunningGroups { $0.quarantine = guaranteed } }
   }
 
   func checkInvariants() {
     precondition(
-      lane.settings.raft.quarantine <= fencing.state.guaranteedQuarantine, "a restart honors every promise")
+      lane.settings.raft.quarantine <= staleDisks.state.guaranteedQuarantine, "a restart honors every promise")
   }
 }

@@ -8,7 +8,7 @@ import FSPrimitives
 /// block is durable. From then on, a log that ends before that boot must have lost a file.
 ///
 /// Each boot has a number, one above the previous, and a random nonce. The histories of a directory and its copy
-/// diverge, so a peer that remembers the last pair it accepted can distinguish them (DiskFencing.swift).
+/// diverge, so a peer that remembers the last pair it accepted can distinguish them (StaleDiskGuard.swift).
 ///
 ///     offset  size  field
 ///          0     7  magic "FSboots"

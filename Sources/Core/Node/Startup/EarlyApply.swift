@@ -104,7 +104,7 @@ final class EarlyApply {
           let range = try cursor.command(raw)
           let ahead = try lookahead.prefetch(from: cursor.ordinal, shard.machine.shard, store)
           let version = cursor.version
-          shard.machine.isFenced = cursor.isFenced
+          shard.machine.rejectsClientWrites = cursor.rejectsClientWrites
           let command = UnsafeRawBufferPointer(rebasing: raw[range])
           var isDeferred = false
           let isApplied = preparing { () throws(PrepareFailure) in

@@ -7,7 +7,7 @@ import FSTables
 /// Invariant: a node that knows of a final version above its binary's range has failed.
 final class VersionGuard {
   private let lane: Lane
-  private let fencing: DiskFencing
+  private let staleDisks: StaleDiskGuard
   private let client: ShardClient
 
   /// A copy of the directory's value, which every turn compares with the catalog's.
@@ -17,9 +17,9 @@ final class VersionGuard {
   private static let recordTime = Nanoseconds.seconds(5)
   private static let retryPause = Nanoseconds.milliseconds(100)
 
-  init(lane: Lane, fencing: DiskFencing, client: ShardClient) {
-    (self.lane, self.fencing, self.client) = (lane, fencing, client)
-    finalized = fencing.state.memory.versions.finalized
+  init(lane: Lane, staleDisks: StaleDiskGuard, client: ShardClient) {
+    (self.lane, self.staleDisks, self.client) = (lane, staleDisks, client)
+    finalized = staleDisks.state.memory.versions.finalized
   }
 
   private var supported: VersionRange { lane.settings.supportedVersions }
@@ -38,14 +38,15 @@ final class VersionGuard {
   private var knowsVersion: Bool {
     let configuration = lane.system.raft.configuration
     guard lane.settings.me.node.isHost, configuration.isKnown else { return false }
-    return configuration.isVoter(lane.settings.me) || fencing.state.memory.generation > 0
+    return configuration.isVoter(lane.settings.me) || staleDisks.state.memory.generation > 0
   }
 
   /// Starts to make the promise durable if the binary supports the version, and returns this node's report.
   func report(promising version: ClusterVersion) -> VersionReport {
-    if supported.contains(version) { fencing.updateVersions { $0.promise(version) } }
+    if supported.contains(version) { staleDisks.updateVersions { $0.promise(version) } }
     return VersionReport(
-      incarnation: lane.settings.me.incarnation, supported: supported, promised: fencing.state.durableVersions.promised,
+      incarnation: lane.settings.me.incarnation, supported: supported,
+      promised: staleDisks.state.durableVersions.promised,
       release: lane.settings.version)
   }
 
@@ -53,7 +54,7 @@ final class VersionGuard {
   func noteFinalized(_ version: ClusterVersion) {
     guard version > finalized else { return }
     finalized = version
-    fencing.updateVersions { $0.noteFinalized(version) }
+    staleDisks.updateVersions { $0.noteFinalized(version) }
     guard version > supported.newest else { return lane.effects.notices.append(.clusterVersionRaised(version)) }
     lane.fail("\(OpenError.binaryTooOld(required: version, isFinalized: true, supported: supported))")
   }

@@ -51,8 +51,8 @@ package struct EntryBuilder: Sendable {
   }
 
   /// Assigns consecutive timestamps, starting at `first`, to the commands of a finished payload.
-  package static func stamp(_ payload: inout [UInt8], _ first: Timestamp, isFenced: Bool = false) {
-    let field = first.rawValue | (isFenced ? 1 << 63 : 0)
+  package static func stamp(_ payload: inout [UInt8], _ first: Timestamp, rejectsClientWrites: Bool = false) {
+    let field = first.rawValue | (rejectsClientWrites ? 1 << 63 : 0)
     payload.withUnsafeMutableBytes {
       $0.storeBytes(of: field.littleEndian, toByteOffset: timestampOffset, as: UInt64.self)
     }
@@ -99,15 +99,16 @@ package struct EntryCursor: Sendable {
   package let count: UInt32
   /// The timestamp of the first command.
   private let first: Timestamp
-  /// See `ShardMachine.isFenced`.
-  package let isFenced: Bool
+  /// See `ShardMachine.rejectsClientWrites`.
+  package let rejectsClientWrites: Bool
   package private(set) var ordinal: UInt32 = 0
   private var offset = EntryBuilder.headerBytes
 
   /// Throws if `EntryBuilder` did not produce the payload, which cannot happen for an entry of a checksummed log.
   package init(_ payload: [UInt8], skipping skipped: UInt32 = 0) throws(DecodeError) {
     self.payload = payload
-    (count, first, isFenced) = try payload.withBytes { raw throws(DecodeError) -> (UInt32, Timestamp, Bool) in
+    (count, first, rejectsClientWrites) = try payload.withBytes {
+      raw throws(DecodeError) -> (UInt32, Timestamp, Bool) in
       var reader = ByteReader(raw)
       let format: UInt8 = try reader.read()
       guard format == EntryCursor.format else { throw .invalid("unknown entry format") }

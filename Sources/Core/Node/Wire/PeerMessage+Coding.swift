@@ -8,7 +8,8 @@ import FSRaft
 
 private enum Kind: UInt8 {
   case raft = 1
-  case forward, forwardReply, statusRequest, statusReply, snapshot, stateHash, checkpointing, alive, fencing, recovery
+  case forward, forwardReply, statusRequest, statusReply, snapshot, stateHash, checkpointing, alive, staleDisks,
+    recovery
   case report, transactions
   case diagnosticRequest = 60
   case diagnosticReply
@@ -84,7 +85,7 @@ extension PeerMessage {
     case .transactions(let message): message.encode(into: &writer)
     case .trace(let message): message.encode(into: &writer)
     case .recovery(let survivors): writer.writeSized(survivors.encoded())
-    case .fencing(let message): message.encode(into: &writer)
+    case .staleDisks(let message): message.encode(into: &writer)
     case .diagnosticRequest(let id, let kind, let argument):
       writer.write(id)
       writer.write(kind.rawValue)
@@ -117,7 +118,7 @@ extension PeerMessage {
     case .transactions: .transactions
     case .trace: .trace
     case .recovery: .recovery
-    case .fencing: .fencing
+    case .staleDisks: .staleDisks
     case .diagnosticRequest: .diagnosticRequest
     case .diagnosticReply: .diagnosticReply
     }
@@ -128,7 +129,7 @@ extension PeerMessage {
   /// Whether the message shows that the sender is in service. A failed node still sends status and fencing messages.
   var countsAsHeartbeat: Bool {
     switch self {
-    case .statusReply, .fencing, .diagnosticRequest, .diagnosticReply: false
+    case .statusReply, .staleDisks, .diagnosticRequest, .diagnosticReply: false
     default: true
     }
   }
@@ -201,7 +202,7 @@ extension PeerMessage {
     case .trace: return .trace(try TraceMessage(from: &body))
     case .recovery:
       return .recovery(survivors: try Configuration(decoding: body.readOwned(limit: Configuration.encodedBytesMax)))
-    case .fencing: return .fencing(try FencingMessage(from: &body))
+    case .staleDisks: return .staleDisks(try StaleDiskMessage(from: &body))
     case .diagnosticRequest:
       return .diagnosticRequest(
         id: try body.read(), DiagnosticRequest.Kind(try body.read()),

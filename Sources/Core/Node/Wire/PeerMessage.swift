@@ -29,7 +29,7 @@ package enum PeerMessage: Equatable, Sendable {
   indirect case relay(RelayMessage)
   /// A node heartbeat, sent when there has been no other message for a while.
   case alive
-  case fencing(FencingMessage)
+  case staleDisks(StaleDiskMessage)
   indirect case version(VersionMessage)
   indirect case storage(StorageClaim)
   /// The members of the sender's generation, sent to a node of an earlier generation.

@@ -19,7 +19,7 @@ import FSStore
   package let shard: ShardID
   @usableFromInline let state: AppliedState
   /// Whether the oracle has marked the entry of the next command. The caller sets it for each entry.
-  @exclusivity(unchecked) package var isFenced = false
+  @exclusivity(unchecked) package var rejectsClientWrites = false
   /// The newest cluster version that the system shard's machine supports. Later commands are unknown to it.
   @exclusivity(unchecked) package private(set) var newestVersion = VersionRange.release.newest
   let buffers: StagingBuffers
@@ -127,7 +127,7 @@ import FSStore
   ) throws(PrepareFailure) -> CommandResult {
     precondition(version > .zero, "version 0 is reserved for a missing row")
     if state.isShared || !state.span.isPristine, belongsToAnotherShard(command) { return .wrongShard }
-    if isFenced, LinkCommands.writesRows(command) { return .fenced }
+    if rejectsClientWrites, LinkCommands.writesRows(command) { return .fenced }
     if !state.isReplaying, let reply = try putInPlace(command, version, store, ahead) { return reply }
     return try staged(store) { (area) throws(PrepareFailure) in
       let result = try decide(command, version, area)
@@ -305,7 +305,8 @@ import FSStore
     case .pin: return try PinCommands(area: area).pin(&reader, version)
     case .renew: return try PinCommands(area: area).renew(&reader, version)
     case .release: return try PinCommands(area: area).release(&reader, version)
-    case .transaction: return try TransactionCommands(area: area, isFenced: isFenced).transaction(&reader, version)
+    case .transaction:
+      return try TransactionCommands(area: area, rejectsClientWrites: rejectsClientWrites).transaction(&reader, version)
     case .expireRecords: return try TransactionEntryWriter(area: area).expireRecords(&reader)
     case .sharedTable: return try SharedTableCommands(area: area).sharedTable(&reader)
     case .capture: return try ChangeCapture(area: area).setCapture(&reader, version)

@@ -23,7 +23,7 @@ import FSStore
     @exclusivity(unchecked) var retained: [TableID] = []
     var changeHorizon = Timestamp.zero
     var link: LinkRecord?
-    @exclusivity(unchecked) var isFenced = false
+    @exclusivity(unchecked) var rejectsClientWrites = false
     @exclusivity(unchecked) var wasLinked = false
     @exclusivity(unchecked) var leaseTerm: UInt64?
     var clusterVersion = ClusterVersion.first
@@ -45,7 +45,7 @@ import FSStore
       (placements, dropping, revoked) = (other.placements, other.dropping, other.revoked)
       (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
       (subscriptions, retained, changeHorizon) = (other.subscriptions, other.retained, other.changeHorizon)
-      (link, isFenced, wasLinked) = (other.link, other.isFenced, other.wasLinked)
+      (link, rejectsClientWrites, wasLinked) = (other.link, other.rejectsClientWrites, other.wasLinked)
       leaseTerm = other.leaseTerm
       clusterVersion = other.clusterVersion
       clusterSettings = other.clusterSettings
@@ -140,12 +140,12 @@ import FSStore
     set {
       ensureUnique()
       (parts.link, parts.wasLinked) = (newValue, newValue != nil)
-      parts.isFenced = newValue?.phase ?? .primary != .primary
+      parts.rejectsClientWrites = newValue?.phase ?? .primary != .primary
       parts.leaseTerm = newValue?.failover?.stage ?? .starting == .starting ? nil : newValue?.term
     }
   }
   /// Whether clients may not write, because the cluster is a standby or has been fenced.
-  package var isFenced: Bool { parts.isFenced }
+  package var rejectsClientWrites: Bool { parts.rejectsClientWrites }
   /// The link's term if automatic failover is on, so that acting as the primary needs a lease. Otherwise nil.
   package var leaseTerm: UInt64? { parts.leaseTerm }
   /// A cheap form of `link != nil`.

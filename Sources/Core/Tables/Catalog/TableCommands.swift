@@ -20,7 +20,7 @@ struct TableCommands {
       let description = description(&reader), reader.isAtEnd,
       !Name(description.name).isReserved, description.schema == 1
     else { return .malformed }
-    if area.catalog.isFenced { return .fenced }
+    if area.catalog.rejectsClientWrites { return .fenced }
     if area.catalog.table(named: description.name) != nil { return .tableExists }
     if area.catalog.isDroppingTable(Array(description.name.utf8)) { return .tableDropping }
     return try create(description, on: initialVoters, lineage: nil, version)
@@ -99,7 +99,7 @@ struct TableCommands {
   /// (`removeTable`).
   func dropTable(_ reader: inout ByteReader, _ version: Timestamp) throws(PrepareFailure) -> CommandResult {
     guard let number = try? reader.read(UInt32.self), reader.isAtEnd else { return .malformed }
-    return area.catalog.isFenced ? .fenced : try drop(TableID(number), version)
+    return area.catalog.rejectsClientWrites ? .fenced : try drop(TableID(number), version)
   }
 
   func drop(_ id: TableID, _ version: Timestamp) throws(PrepareFailure) -> CommandResult {

@@ -27,7 +27,7 @@ package final class TableDirectory: Sendable {
 
   package init(generation: UInt64, of catalog: Catalog, lacksLease: Bool = false) {
     self.generation = generation
-    isStandby = catalog.isFenced || lacksLease
+    isStandby = catalog.rejectsClientWrites || lacksLease
     clusterVersion = catalog.clusterVersion
     fenceMarkers = catalog.fenceMarkers
     replicaCounts = ReplicaCounts(catalog)

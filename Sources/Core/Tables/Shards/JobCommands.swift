@@ -42,7 +42,7 @@ struct JobCommands {
       job.other = area.catalog.nextTable.shard
       try tableCommands.stageNextTableID(version)
       try stage(parent, version)
-      let childSpan = job.kind == .split ? parent.span.split(at: job.key).right : ShardSpan().fenced
+      let childSpan = job.kind == .split ? parent.span.split(at: job.key).right : ShardSpan().inNextEpoch
       try stage(
         ShardRecord(
           id: job.other, table: job.detachedTable ?? parent.table, span: childSpan, initialVoters: job.members,
@@ -66,12 +66,12 @@ struct JobCommands {
     case (.split, true):
       left.span = left.span.split(at: job.key).left
       right.isPending = false
-    case (.split, _): left.span = left.span.fenced
+    case (.split, _): left.span = left.span.inNextEpoch
     case (.detach, _):
-      left.span = left.span.fenced
+      left.span = left.span.inNextEpoch
       right.isPending = false
     case (_, true): left.span = left.span.extended(to: right.span.end)
-    default: right.span = right.span.fenced
+    default: right.span = right.span.inNextEpoch
     }
     try stage(left, version)
     let stays = job.createsShard == hasHappened

@@ -38,20 +38,20 @@ package struct ShardSpan: Hashable, Sendable {
   package func canSplit(at key: [UInt8]) -> Bool { key.count <= Self.keyBytesMax && key != start && holds(key) }
 
   /// The same range in the next epoch.
-  var fenced: ShardSpan {
+  var inNextEpoch: ShardSpan {
     var next = self
     next.epoch += 1
     return next
   }
 
   func split(at key: [UInt8]) -> (left: ShardSpan, right: ShardSpan) {
-    var (left, right) = (fenced, fenced)
+    var (left, right) = (inNextEpoch, inNextEpoch)
     (left.end, right.start) = (key, key)
     return (left, right)
   }
 
   func extended(to end: [UInt8]) -> ShardSpan {
-    var next = fenced
+    var next = inNextEpoch
     next.end = end
     return next
   }

@@ -43,7 +43,7 @@ package final class ShardSplitter {
       range = (StateKey.rowPrefix(table.id) + key, StateKey.rowsEnd(of: table.id))
     case (.detach(let id, let child)?, _):
       guard let table = parent.catalog.table(id) else { preconditionFailure("a table is detached from its own shard") }
-      (self.table, self.child, spans) = (table, child, (parent.span.fenced, ShardSpan().fenced))
+      (self.table, self.child, spans) = (table, child, (parent.span.inNextEpoch, ShardSpan().inNextEpoch))
       range = (StateKey.rowPrefix(id), StateKey.rowsEnd(of: id))
     default: preconditionFailure("ShardSplitter requires a split or detach command")
     }

@@ -29,7 +29,7 @@ struct SpanCommands {
     guard request.epoch == area.span.epoch, !area.span.isFrozen, let table = area.catalog.ownTable else {
       return .splitMergeApplied
     }
-    var next = area.span.fenced
+    var next = area.span.inNextEpoch
     func isSealed(_ table: TableID) throws(PrepareFailure) -> Bool {
       try staging { () throws(PageMissing) in try locks.isSealed(table) }
     }

@@ -13,7 +13,7 @@ import FSStore
 struct OnePhaseCommit {
   let area: StagingArea
   /// Whether the oracle has marked the command's entry. See `LinkCommands`.
-  let isFenced: Bool
+  let rejectsClientWrites: Bool
 
   private var versions: VersionWriter { VersionWriter(area: area) }
   private var locks: TableLockLookup { TableLockLookup(applied: area.applied) }
@@ -69,7 +69,7 @@ struct OnePhaseCommit {
       commit.checks.allSatisfy({ SchemaEpoch.isSchemaKey($0.key) || area.state.owns($0.key) })
     else { return .transaction(id, .commitDeclined(.keysMoved)) }
     guard commit.writes.allSatisfy({ area.state.isValidWrite(of: $0.row, at: $0.key) }) else { return .malformed }
-    guard !isFenced else { return .transaction(id, .fenced) }
+    guard !rejectsClientWrites else { return .transaction(id, .fenced) }
     if let status = try transactions.recordedStatus(of: id) {
       return .transaction(id, .status(status, spanEnd: area.span.end))
     }

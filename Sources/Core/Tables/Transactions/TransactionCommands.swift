@@ -17,7 +17,7 @@ import FSStore
 struct TransactionCommands {
   let area: StagingArea
   /// Whether the oracle has marked the command's entry. See `LinkCommands`.
-  let isFenced: Bool
+  let rejectsClientWrites: Bool
 
   private var rowIntents: RowIntents { RowIntents(area: area) }
   private var storedLocks: StoredLocks { StoredLocks(area: area) }
@@ -35,7 +35,7 @@ struct TransactionCommands {
     // A tree that is being reassembled may have intents without their participant.
     guard !area.state.isReplaying else { return .malformed }
     if let (id, commit) = ShardRequest.commit(in: reader) {
-      return try OnePhaseCommit(area: area, isFenced: isFenced).commit(commit, of: id, version)
+      return try OnePhaseCommit(area: area, rejectsClientWrites: rejectsClientWrites).commit(commit, of: id, version)
     }
     guard let request = try? ShardRequest(from: &reader), reader.isAtEnd, request.isWrite else { return .malformed }
     let id = request.transaction
@@ -61,13 +61,13 @@ struct TransactionCommands {
       guard write.isReplicated ? replicatedRows.areValidReplicated(write.rows) : isValid(write) else {
         return .malformed
       }
-      guard write.isReplicated == isFenced else { return .transaction(id, .fenced) }
+      guard write.isReplicated == rejectsClientWrites else { return .transaction(id, .fenced) }
       response = try storeIntents(write, request, version)
     case .stage(let run):
       guard area.state.owns(run.entries.lastKey) else { return .transaction(id, .wrongShard) }
       let stager = RunStager(area: area)
       guard stager.isValid(run.entries) else { return .malformed }
-      response = isFenced ? .fenced : try stager.stage(run, request)
+      response = rejectsClientWrites ? .fenced : try stager.stage(run, request)
     case .commit: preconditionFailure("a commit that can be decoded has a view")
     case .decide(let decision):
       guard decision.timestamp ?? .zero < version else { return .malformed }
@@ -81,7 +81,8 @@ struct TransactionCommands {
       response = .done
     case .lockTable(_, let anchor, let generation):
       guard !area.catalog.isSystemCatalog else { return .malformed }
-      response = isFenced ? .fenced : try lockCommands.lockTable(request, anchor: anchor, generation: generation)
+      response =
+        rejectsClientWrites ? .fenced : try lockCommands.lockTable(request, anchor: anchor, generation: generation)
     case .raiseSchemaEpoch(let key, let epoch):
       guard !area.catalog.isSystemCatalog else { return .malformed }
       // The epoch is raised in any case, so that no further parts delay the schema change.

@@ -43,7 +43,7 @@ final class RemoteSites {
     guard lanes.isFirst else { return }
     log.recording(.replication).info(
       "the link to the other datacenter has a new state",
-      metadata: ["epoch": "\(linkEpoch)", "accepts_writes": "\(!node.catalog.isFenced)"])
+      metadata: ["epoch": "\(linkEpoch)", "accepts_writes": "\(!node.catalog.rejectsClientWrites)"])
   }
 
   /// If no descriptor is free, the request is lost, and the node repeats it.

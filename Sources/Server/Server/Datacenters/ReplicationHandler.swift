@@ -82,7 +82,7 @@ final class ReplicationHandler {
 
   /// Rejects `fs-read: linearizable` unless this cluster is the primary, because the other one may have later writes.
   @inline(never) func standbyRejection(ofRead read: UnsafeRawBufferPointer) -> Problem? {
-    node.isFenced && read.equals("linearizable")
+    node.rejectsClientWrites && read.equals("linearizable")
       ? .standby(node.catalog.link, rejects: "linearizable reads") : nil
   }
 }

@@ -36,7 +36,7 @@ package final class Availability {
   }
 
   /// Whether a new session would report that it can write.
-  package var acceptsWrites: Bool { !node.isFenced }
+  package var acceptsWrites: Bool { !node.rejectsClientWrites }
 
   /// Why `/readyz` fails, or nil.
   var readiness: Problem? {

@@ -64,7 +64,7 @@ final class HealthMonitor {
   /// Ends the SQL sessions that this lane cannot serve. Also call it when the cluster's role may have changed.
   func reviewSessions(at now: Instant) {
     missingLease.observe(isPresent: node.isPrimaryWithoutLease, electionTimeout: electionTimeout, at: now)
-    clients.availability.isStandby = node.catalog.isFenced || missingLease.isLasting
+    clients.availability.isStandby = node.catalog.rejectsClientWrites || missingLease.isLasting
     clients.sql.endUnservedSessions()
   }
 

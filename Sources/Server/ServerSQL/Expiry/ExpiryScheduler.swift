@@ -42,7 +42,7 @@ final class ExpiryScheduler {
   /// Called once a second.
   func startIfDue(_ catalog: Catalog, isLeader: Bool, at now: Instant, in sessions: SQLSessions) {
     isResponsible =
-      isLeader && !catalog.isFenced && catalog.table(named: ExpiryRegistry.tableName) != nil
+      isLeader && !catalog.rejectsClientWrites && catalog.table(named: ExpiryRegistry.tableName) != nil
       && catalog.table(named: StorageName.restoreMarker) == nil
     guard isResponsible else {
       busy.subtract(waiting.removeAll { _ in true })

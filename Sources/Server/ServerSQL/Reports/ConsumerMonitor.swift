@@ -25,7 +25,7 @@ final class ConsumerMonitor {
   /// A restore or a promotion can leave lost slots, which have no subscription that would reveal them.
   private struct Examined: Equatable {
     let nextTable: TableID
-    let isFenced: Bool
+    let rejectsClientWrites: Bool
   }
 
   private var latest = Survey()
@@ -51,8 +51,8 @@ final class ConsumerMonitor {
       !latest.slots.isEmpty || !latest.lostSubscriptions.isEmpty
       || catalog.subscriptions.contains(where: Self.isWatched)
     if hasConsumers { examined = nil }
-    let state = Examined(nextTable: catalog.nextTable, isFenced: catalog.isFenced)
-    let mayHaveSlots = catalog.table(named: StorageName.catalog) != nil && !catalog.isFenced
+    let state = Examined(nextTable: catalog.nextTable, rejectsClientWrites: catalog.rejectsClientWrites)
+    let mayHaveSlots = catalog.table(named: StorageName.catalog) != nil && !catalog.rejectsClientWrites
     guard !isRunning, now >= nextRun, examined != state, hasConsumers || mayHaveSlots else { return }
     examined = state
     let result = SessionMutex<(survey: Survey, pause: Nanoseconds)?>(nil)

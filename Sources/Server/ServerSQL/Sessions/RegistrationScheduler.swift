@@ -29,7 +29,7 @@ final class RegistrationScheduler {
 
   /// Called once a second.
   func startIfDue(_ catalog: Catalog, isLeader: Bool, at now: Instant, in sessions: SQLSessions) {
-    guard isLeader, !catalog.isFenced,
+    guard isLeader, !catalog.rejectsClientWrites,
       catalog.table(named: StorageName.restoreMarker) == nil
     else {
       examined = nil

@@ -26,7 +26,9 @@ final class ReplicaRuleScheduler {
       examined = nil
       return
     }
-    guard !isRunning, examined != catalog.nextTable || catalog.isFenced && now >= nextRunOnStandby else { return }
+    guard !isRunning, examined != catalog.nextTable || catalog.rejectsClientWrites && now >= nextRunOnStandby else {
+      return
+    }
     nextRunOnStandby = now + Self.standbyInterval
     let nextTable = catalog.nextTable
     isRunning = sessions.call(for: .task("replica rules")) { fiber, engine in

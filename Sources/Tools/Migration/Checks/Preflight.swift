@@ -186,7 +186,8 @@ final class Preflight {
         "It becomes a stored column. A row for which its expression fails stops the replication, and later cannot be written."
       )
     }
-    let triggers = "SELECT tgrelid FROM pg_trigger WHERE tgenabled IN ('A', 'R') AND tgname <> '\(WriteFence.trigger)'"
+    let triggers =
+      "SELECT tgrelid FROM pg_trigger WHERE tgenabled IN ('A', 'R') AND tgname <> '\(WriteBlocker.trigger)'"
     for table in try source.tableLabels(where: "c.oid IN (\(triggers))") {
       problem(table, "An ALWAYS or REPLICA trigger would also fire for the copied rows. Use plain ENABLE TRIGGER.")
     }

@@ -38,7 +38,7 @@ struct SchemaDump {
       try source.query("")
       throw CommandError.failed("\(program) failed", next: "Remove the cause above, and run this command again.")
     }
-    var definitions = DumpScript.definitions(in: script).filter { !$0.label.hasSuffix(" " + WriteFence.trigger) }
+    var definitions = DumpScript.definitions(in: script).filter { !$0.label.hasSuffix(" " + WriteBlocker.trigger) }
     if Self.majorVersion(of: program) < 15 {
       // Such a dump describes the privileges on this schema by their difference from the former default.
       definitions[0].statements.append("GRANT CREATE ON SCHEMA public TO PUBLIC")

@@ -27,7 +27,7 @@ struct PublishedTables {
   /// table that is renamed, moved or detached would otherwise leave the migration unnoticed.
   func requireSelected() throws {
     guard !database.selection.tables.isEmpty else { return }
-    let fenced = "SELECT tgrelid FROM pg_trigger WHERE tgname = '\(WriteFence.trigger)'"
+    let fenced = "SELECT tgrelid FROM pg_trigger WHERE tgname = '\(WriteBlocker.trigger)'"
     let skipped = try Selection(skipped: database.selection.skipped).leftOut(of: RelationList(database))
     let wanted = Set(try database.column("\(members) UNION \(fenced)")).subtracting(skipped.map(\.oid))
     guard let table = database.leftOut.first(where: { wanted.contains($0.oid) }) else { return }

@@ -109,7 +109,7 @@ struct Cutover {
   }
 
   private mutating func switchWrites(_ compared: TableVersions, digests: SchemaDigests, replicatesBack: Bool) throws {
-    let fence = WriteFence(database: source)
+    let fence = WriteBlocker(database: source)
     try fence.install(isOpen: true)
     var sequences = SequenceCopier(migration.forward)
     try sequences.copy()

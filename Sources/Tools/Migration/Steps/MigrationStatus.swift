@@ -88,7 +88,7 @@ struct MigrationStatus: Encodable {
       try report(migration.record.requireReleased)
     case .complete:
       try describe(backward: migration.backward)
-      if try WriteFence(database: migration.target).exists() {
+      if try WriteBlocker(database: migration.target).exists() {
         problem = "the return to PostgreSQL has not finished, and FileStore may reject writes"
         remedy = """
           Run `fscluster migrate abort --keep postgresql` again, unless it is still running. To stay in FileStore, run \

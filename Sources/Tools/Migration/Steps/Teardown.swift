@@ -56,7 +56,7 @@ struct Teardown {
     if try !source.relations(where: "c.relkind = 'm'").isEmpty {
       try MaterializedViews.refresh(link, inOrderOf: SchemaDump(source, options).definitions())
     }
-    let fence = WriteFence(database: migration.target)
+    let fence = WriteBlocker(database: migration.target)
     do {
       try fence.install(isOpen: false)
       // The application may have created a table during the wait.
@@ -112,7 +112,7 @@ struct Teardown {
   private func clean(_ database: MigratedDatabase, name: String) throws {
     try MigrationSubscription(database: database, name: name).drop()
     try MigrationSlot(database: database, name: name).drop()
-    try WriteFence(database: database).remove()
+    try WriteBlocker(database: database).remove()
     try PublishedTables(database: database, name: name).remove()
     try database.query(MigrationRecord.dropStatement)
   }

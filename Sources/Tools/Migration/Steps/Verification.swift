@@ -89,7 +89,7 @@ struct Verification {
         remedies.append("Copy a table again with `fscluster migrate start --copy-again schema.table`.")
       } else if isReplicating {
         remedies.append(
-          "Correct the rows in PostgreSQL, in a transaction that briefly disables the trigger \(WriteFence.trigger).")
+          "Correct the rows in PostgreSQL, in a transaction that briefly disables the trigger \(WriteBlocker.trigger).")
       } else {
         remedies.append("PostgreSQL does not follow FileStore, so any write since the cutover is a difference.")
       }

@@ -136,8 +136,8 @@ enum PeerSamples {
         .diagnosticRequest(id: 1, .metrics, argument: [7]), .diagnosticReply(id: 1, Reply(outcome: .text, body: [8])),
         .stateHash(ShardID(1), StateHash(index: LogIndex(512), hash: 0xABCD)), .checkpointing(.seconds(5)), .alive,
         .recovery(survivors: Configuration(voters: [a])),
-        .fencing(.starts([Boots.Boot(number: 3, nonce: 4)])), .fencing(.startsWanted),
-        .fencing(.outdated(nonce: 4)),
+        .staleDisks(.starts([Boots.Boot(number: 3, nonce: 4)])), .staleDisks(.startsWanted),
+        .staleDisks(.outdated(nonce: 4)),
       ] + snapshots.map { .snapshot(ShardID(1), $0) }
   }
 

@@ -104,7 +104,7 @@ final class AdvisoryAcquisition {
   // MARK: - Joining the queue
 
   private func awaitLease() {
-    guard !lane.catalog.isFenced else { return finish(.problem(.standby(lane.catalog.link))) }
+    guard !lane.catalog.rejectsClientWrites else { return finish(.problem(.standby(lane.catalog.link))) }
     guard let lease = components.leases.renew() else {
       guard lane.now - startedAt < Self.stepTime else { return finish(.problem(Self.leaseLost)) }
       return resume(after: pollPause, awaitLease)

@@ -11,7 +11,7 @@ import FSTables
 ///     renewal requested ──── lease time ────► the lane ends the holders ── a quarter more ──► the cluster expires the lease
 ///
 /// A lane that was paused cannot end its sessions in time, so each commit also asks for `verify`. It may be delayed after that, which
-/// `fenceCommit` covers.
+/// `attachLease` covers.
 ///
 /// Invariants:
 /// - All granted tickets of a session have the same lease.
@@ -140,7 +140,7 @@ final class AdvisoryLockService {
   // MARK: - The lease
 
   /// Makes a commit of the session take effect only if it precedes whatever the next holder of its locks does.
-  @inline(__always) func fenceCommit(of transaction: Transaction?, in session: SessionID) {
+  @inline(__always) func attachLease(of transaction: Transaction?, in session: SessionID) {
     if !components.tickets.isEmpty, let transaction { addLease(of: session, to: transaction) }
   }
 

@@ -34,7 +34,7 @@ final class LaneLeaseHolder {
   /// leases, because the other datacenter may be granting locks.
   func validLease() -> LaneLease? {
     let lease = lane.catalog.laneLeases.first { $0.holder == holder }
-    if let lease, lease.id == grantedID ?? lease.id, lane.now < lease.renewedAt + leaseTime, !lane.isFenced {
+    if let lease, lease.id == grantedID ?? lease.id, lane.now < lease.renewedAt + leaseTime, !lane.rejectsClientWrites {
       if grantedID == nil { usedIDs = ownLeases + [lease.id] }
       grantedID = lease.id
       return lease
@@ -52,7 +52,7 @@ final class LaneLeaseHolder {
   }
 
   private func sendRequest() {
-    guard lane.now >= nextRequestAt, !lane.catalog.isFenced, let leader = lane.system.leader else { return }
+    guard lane.now >= nextRequestAt, !lane.catalog.rejectsClientWrites, let leader = lane.system.leader else { return }
     nextRequestAt = lane.now + Self.retryInterval
     let holder = holder ?? LaneLease.Holder(node: lane.settings.me.node, boot: lane.boot, startedAt: lane.now)
     self.holder = holder

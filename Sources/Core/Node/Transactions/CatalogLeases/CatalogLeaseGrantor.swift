@@ -127,7 +127,7 @@ final class CatalogLeaseGrantor {
     #if PLANTED_BUGS
       if PlantedBug.catalogLeaseOnStandby.isPlanted { return true }
     #endif
-    return !lane.catalog.isFenced && lane.catalog.table(named: Catalog.restoreMarker) == nil
+    return !lane.catalog.rejectsClientWrites && lane.catalog.table(named: Catalog.restoreMarker) == nil
   }
 
   private func mayBeChanging(_ key: [UInt8], in replica: Replica) throws(PageMissing) -> Bool {
@@ -178,7 +178,7 @@ final class CatalogLeaseGrantor {
       if PlantedBug.catalogLeaseOnStandby.isPlanted { return .admitted }
     #endif
     for row in rows where Self.isVersion(row.key) {
-      guard lane.catalog.isFenced else { return .notStandby }
+      guard lane.catalog.rejectsClientWrites else { return .notStandby }
       if hasLeases(on: StateKey.table(of: row.key), in: replica) { return .tooEarly }
     }
     return .admitted

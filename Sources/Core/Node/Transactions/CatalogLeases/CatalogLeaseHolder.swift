@@ -66,7 +66,7 @@ final class CatalogLeaseHolder {
       guard case .success(.rows(let states, _)) = response, let version = states[0].version, lease.holder.accept(sent)
       else {
         // A standby declines every lease.
-        let pause = lane.catalog.isFenced ? RevocableLease.renewalTime : Self.retryPause
+        let pause = lane.catalog.rejectsClientWrites ? RevocableLease.renewalTime : Self.retryPause
         return lease.holder.pause(until: lane.now + pause)
       }
       lease.row = states[0].row

@@ -40,7 +40,7 @@ final class LeasedState {
     guard checks.count <= TransactionLimits.writtenRowsMax else { throw .tooManyRows }
     #if PLANTED_BUGS
       if PlantedBug.commitAfterRevocation.isPlanted, advisory == nil { return commit }
-      if PlantedBug.advisoryCommitNotFenced.isPlanted, advisory != nil { return commit }
+      if PlantedBug.advisoryCommitWithoutDeadline.isPlanted, advisory != nil { return commit }
     #endif
     var limited = commit
     limited.action = .commit(writes, checks)

@@ -411,7 +411,7 @@ final class TransactionParticipant {
       let locked = owned.compactMap { check in check.mode.map { (key: check.key, mode: $0) } }
       if !locked.isEmpty, let conflict = held(by: id, in: replica).firstLost(among: locked) { return conflict }
     case .takeSnapshot(var read):
-      guard !lane.catalog.isFenced else { return .declined }
+      guard !lane.catalog.rejectsClientWrites else { return .declined }
       // Only this lane's sessions read a follower, and they follow an index by direct calls.
       if !replica.isLeader { read.indexedTable = nil }
       let latest = replica.latestTimestamp()

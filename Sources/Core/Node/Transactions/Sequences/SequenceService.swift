@@ -106,7 +106,7 @@ final class SequenceService {
       if PlantedBug.reserveOutlivesLeader.isPlanted, !replica.isLeader { return true }
     #endif
     // A standby rejects the commit of a refill, but would not notice values from an earlier one.
-    guard replica.raft.term == leadership.term, !replica.apply.isInBatch, !lane.isFenced,
+    guard replica.raft.term == leadership.term, !replica.apply.isInBatch, !lane.rejectsClientWrites,
       replica.canRead(at: lane.now)
     else { return false }
     #if PLANTED_BUGS
@@ -148,7 +148,9 @@ final class SequenceService {
   /// Keeps the reserve if it belongs to this state of the row, and otherwise replaces it with an empty one. Returns false if
   /// the row is invalid.
   private func reconcile(_ entry: Entry, with state: RowState, _ leadership: Leadership) -> Bool {
-    if entry.reserve?.leadership != leadership || entry.reserve?.version != state.version || lane.catalog.isFenced {
+    if entry.reserve?.leadership != leadership || entry.reserve?.version != state.version
+      || lane.catalog.rejectsClientWrites
+    {
       entry.reserve = SequenceReserve(state, leadership)
     }
     return entry.reserve != nil

@@ -13,7 +13,7 @@ import FSRaft
 // A copy goes undetected if it only reaches nodes that never saw a later state of the original. A node that crashes
 // forgets the marks that it received in its last second.
 
-struct FencingState {
+struct StaleDiskState {
   /// The recorded starts of this data directory.
   let starts: [Boots.Boot]
   var memory: PeerMemory
@@ -48,16 +48,16 @@ struct FencingState {
 /// Invariants:
 /// - The last recorded start is the running one.
 /// - A node that has been rejected has failed.
-final class DiskFencing {
+final class StaleDiskGuard {
   private let lane: Lane
   private let peerSet: PeerSet
 
-  private(set) var state: FencingState
+  private(set) var state: StaleDiskState
 
   init(lane: Lane, peerSet: PeerSet, start: NumberedStart) {
     self.lane = lane
     self.peerSet = peerSet
-    state = FencingState(start, foundSequence: lane.journal.watermark)
+    state = StaleDiskState(start, foundSequence: lane.journal.watermark)
   }
 
   /// Marks advance with every log write of a peer, so the file is updated with this delay.
@@ -88,22 +88,22 @@ final class DiskFencing {
       if PlantedBug.oldCopyAdmitted.isPlanted { return true }
     #endif
     var starts: [Boots.Boot]?
-    for case .fencing(.starts(let reported)) in messages { starts = reported }
+    for case .staleDisks(.starts(let reported)) in messages { starts = reported }
     if let starts, mark.boot > known.boot, known.isContinued(by: starts) {
       admitStart(mark, of: member)
       return true
     }
     // Two nodes may doubt each other, so reply to this request. A stale copy's verdicts on other nodes are ignored like
     // its other messages.
-    if messages.contains(.fencing(.startsWanted)) { sendStarts(to: member.node) }
+    if messages.contains(.staleDisks(.startsWanted)) { sendStarts(to: member.node) }
     guard lane.fault == nil else { return false }
     if starts != nil { lane.effects.notices.append(.peerOutdated(member.node)) }
     if starts == nil, mark.boot > known.boot {
-      peerSet.send(.fencing(.startsWanted), to: member.node)
-    } else if !messages.contains(.fencing(.outdated(nonce: peerSet.ownMark.nonce))) {
+      peerSet.send(.staleDisks(.startsWanted), to: member.node)
+    } else if !messages.contains(.staleDisks(.outdated(nonce: peerSet.ownMark.nonce))) {
       // Late payloads of an exited process are also rejected. Its successor has another nonce and ignores the
       // rejection.
-      peerSet.send(.fencing(.outdated(nonce: mark.nonce)), to: member.node)
+      peerSet.send(.staleDisks(.outdated(nonce: mark.nonce)), to: member.node)
     }
     return false
   }
@@ -113,9 +113,9 @@ final class DiskFencing {
     state.writeAt = lane.now
   }
 
-  func sendStarts(to node: NodeID) { peerSet.send(.fencing(.starts(state.starts)), to: node) }
+  func sendStarts(to node: NodeID) { peerSet.send(.staleDisks(.starts(state.starts)), to: node) }
 
-  func handleMessage(_ message: FencingMessage, by node: NodeID) {
+  func handleMessage(_ message: StaleDiskMessage, by node: NodeID) {
     switch message {
     case .starts: break
     case .startsWanted: sendStarts(to: node)

@@ -8,7 +8,7 @@ import Glibc
 ///
 /// PostgreSQL refreshes a session's cached definitions whenever the session takes a new lock on a table. Only a transaction that
 /// already has a write lock can therefore miss the new function, and `waitForWriters` outlasts those.
-struct WriteFence {
+struct WriteBlocker {
   let database: MigratedDatabase
 
   static let trigger = "filestore_migration_fence"

@@ -1,7 +1,7 @@
 import FSEncoding
 
-/// The messages with which nodes detect outdated copies of a data directory (DiskFencing.swift).
-package enum FencingMessage: Equatable, Sendable {
+/// The messages with which nodes detect outdated copies of a data directory (StaleDiskGuard.swift).
+package enum StaleDiskMessage: Equatable, Sendable {
   /// The sender's boot history. The last entry is the running boot.
   case starts([Boots.Boot])
   /// Requests the receiver's boot history, which has not arrived.
@@ -10,7 +10,7 @@ package enum FencingMessage: Equatable, Sendable {
   case outdated(nonce: UInt64)
 }
 
-extension FencingMessage {
+extension StaleDiskMessage {
   private enum Kind: UInt8 { case starts = 1, startsWanted, outdated }
 
   func encode(into writer: inout ByteWriter) {
