@@ -273,7 +273,7 @@ final class SessionCalls {
         done(failure.map { .failure($0) } ?? .success(.runs(transaction.runs?.takeProgress() ?? RunProgress())))
       }
     case .lockTable(let table):
-      TableLocker(lane: lane, client: client, transaction: transaction, limits: limits).lock(
+      StoredTableLocker(lane: lane, client: client, transaction: transaction, limits: limits).lock(
         table, then: Self.reporting(to: done))
     case .revokeLeases(let key):
       revokeLeases(on: key, in: transaction, limits, pause: .milliseconds(1), until: readDeadline, then: finish)

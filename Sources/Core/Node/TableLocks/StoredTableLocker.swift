@@ -6,7 +6,7 @@ import FSTables
 /// Takes a transaction's lock on a table, in each of the table's shards (Docs/Decisions/0067).
 ///
 /// The shards are locked in key order. A locked shard can be neither split nor frozen, so no row escapes the lock.
-struct TableLocker {
+struct StoredTableLocker {
   let lane: Lane
   let client: ShardClient
   let transaction: Transaction
