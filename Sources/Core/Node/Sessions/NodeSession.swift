@@ -27,7 +27,7 @@ final class NodeSession: LocalSession {
   }
 
   /// A request in progress.
-  private final class Run {
+  private final class ActiveRequest {
     let request: SessionRequest
     let startedAt: Instant
     let limit: Instant
@@ -50,7 +50,7 @@ final class NodeSession: LocalSession {
   let components: Components
   private let main = TransactionSlot()
   private let autonomous = TransactionSlot()
-  private var current: Run?
+  private var current: ActiveRequest?
   /// The generation of the last directory that `takeNewDirectory` has returned.
   private var takenGeneration: UInt64 = 0
 
@@ -124,8 +124,8 @@ final class NodeSession: LocalSession {
 
   /// A sample of the keys that the request in progress has yet to lock or check: the first and last of its next few calls.
   var requestedKeys: [[UInt8]] {
-    guard let run = current else { return [] }
-    return run.request.calls.dropFirst(run.results.count).prefix(8).flatMap { call -> [[UInt8]] in
+    guard let active = current else { return [] }
+    return active.request.calls.dropFirst(active.results.count).prefix(8).flatMap { call -> [[UInt8]] in
       if case .awaitHolders(let key, _) = call { return [key] }
       if case .lockSchemaKey(let table, _) = call { return [SchemaEpoch.schemaKey(of: table)] }
       let keys = call.groupedAccess?.keys ?? []
@@ -137,158 +137,160 @@ final class NodeSession: LocalSession {
 
   func start(_ request: SessionRequest) -> SessionReply? {
     precondition(current == nil, "a session has one request at a time")
-    let run = Run(request, now: lane.now)
-    current = run
+    let active = ActiveRequest(request, now: lane.now)
+    current = active
     if let call = request.calls.first { lane.budget.noteCall(call, of: id) }
     if lane.fault == nil, !lane.isClosing {
-      lane.tracer.within(request.trace) { proceed(run) }
+      lane.tracer.within(request.trace) { proceed(active) }
     } else {
-      finish(run, .problem(.draining(leader: nil)))
+      finish(active, .problem(.draining(leader: nil)))
     }
-    run.isStarting = false
-    return run.reply.take()
+    active.isStarting = false
+    return active.reply.take()
   }
 
   func cancel() {
-    guard let run = current else { return }
-    run.isCancelled = true
-    if run.call?.isInterruptible == true { finish(run, .cancelled) }
+    guard let active = current else { return }
+    active.isCancelled = true
+    if active.call?.isInterruptible == true { finish(active, .cancelled) }
     components.advisoryLocks.cancel(id)
   }
 
   /// Ends the request in progress, because the node has failed or is closing.
   func abandonRequest() {
-    guard let run = current else { return }
-    finish(run, .problem(run.call?.commits == true ? .commitInDoubt : .draining(leader: nil)))
+    guard let active = current else { return }
+    finish(active, .problem(active.call?.commits == true ? .commitInDoubt : .draining(leader: nil)))
   }
 
-  private func proceed(_ run: Run) {
-    guard let call = run.call else { return finish(run, nil) }
-    guard !run.isCancelled || !call.isInterruptible else { return finish(run, .cancelled) }
-    if lane.isPrimaryWithoutLease, needsLease(run) { return finish(run, .problem(.standby(lane.catalog.link))) }
-    let slot = slot(run.request.slot)
+  private func proceed(_ active: ActiveRequest) {
+    guard let call = active.call else { return finish(active, nil) }
+    guard !active.isCancelled || !call.isInterruptible else { return finish(active, .cancelled) }
+    if lane.isPrimaryWithoutLease, needsLease(active) { return finish(active, .problem(.standby(lane.catalog.link))) }
+    let slot = slot(active.request.slot)
     switch call {
     case .begin, .beginWithoutSnapshot, .join: rollBackTransaction(in: slot)
     case .importSnapshot(_, let exporter):
-      guard components.monitor.hasTransaction(begunAt: exporter) else { return finish(run, .mismatch) }
-    default: slot.command = run.request.command
+      guard components.monitor.hasTransaction(begunAt: exporter) else { return finish(active, .mismatch) }
+    default: slot.command = active.request.command
     }
-    if run.request.freesSpace { slot.owned?.freesSpace = true }
+    if active.request.freesSpace { slot.owned?.freesSpace = true }
     if case .commit = call {
       components.advisoryLocks.attachLease(of: slot.transaction, in: id)
       return components.calls.commit(in: slot) { [self] end in
-        complete(run, SessionCalls.result(of: end), commits: true)
+        complete(active, SessionCalls.result(of: end), commits: true)
       }
     }
     if case .commitOnce = call { components.advisoryLocks.attachLease(of: slot.transaction, in: id) }
-    let lockLimit = run.request.lockTimeout.map { lane.now + $0 } ?? .never
-    if call.locks, let group = components.shortLocks.group(run.request.calls[run.results.count...], in: slot) {
-      return lock(group, for: run, in: slot, until: lockLimit)
+    let lockLimit = active.request.lockTimeout.map { lane.now + $0 } ?? .never
+    if call.locks, let group = components.shortLocks.group(active.request.calls[active.results.count...], in: slot) {
+      return lock(group, for: active, in: slot, until: lockLimit)
     }
-    execute(call, of: run, in: slot, lockLimit: lockLimit)
+    execute(call, of: active, in: slot, lockLimit: lockLimit)
   }
 
   /// Executes all remaining calls with one request.
   @inline(never) private func lock(
-    _ group: ShortLockGroup, for run: Run, in slot: TransactionSlot, until lockLimit: Instant
+    _ group: ShortLockGroup, for active: ActiveRequest, in slot: TransactionSlot, until lockLimit: Instant
   ) {
-    let deadline = min(lane.now + SessionCalls.callTime, run.limit, lockLimit)
+    let deadline = min(lane.now + SessionCalls.callTime, active.limit, lockLimit)
     components.shortLocks.send(group, until: deadline) { [self] response in
       let outcome = components.shortLocks.outcome(of: group, response, in: slot)
-      guard current === run, let call = run.call else { return }
+      guard current === active, let call = active.call else { return }
       switch outcome {
-      case .granted(let states): finish(run, group.appendResults(from: states, to: &run.results) ? nil : .mismatch)
-      case .failed(let failure): finish(run, failure)
-      case .undecided: execute(call, of: run, in: slot, lockLimit: lockLimit)
+      case .granted(let states):
+        finish(active, group.appendResults(from: states, to: &active.results) ? nil : .mismatch)
+      case .failed(let failure): finish(active, failure)
+      case .undecided: execute(call, of: active, in: slot, lockLimit: lockLimit)
       }
     }
   }
 
-  private func execute(_ call: SessionCall, of run: Run, in slot: TransactionSlot, lockLimit: Instant) {
-    let limits = SessionCalls.Limits(statement: run.limit, lock: lockLimit) { [self] in current === run }
-    if case .advisory(let call) = call { return execute(call, of: run, limits) }
-    if run.results.count + 1 < run.request.calls.count,
+  private func execute(_ call: SessionCall, of active: ActiveRequest, in slot: TransactionSlot, lockLimit: Instant) {
+    let limits = SessionCalls.Limits(statement: active.limit, lock: lockLimit) { [self] in current === active }
+    if case .advisory(let call) = call { return execute(call, of: active, limits) }
+    if active.results.count + 1 < active.request.calls.count,
       call.groupedAccess != nil || call.newTable != nil || call.readsRows,
-      proceedTogether(run, slot, limits)
+      proceedTogether(active, slot, limits)
     {
       return
     }
     let commits = call.commits
-    components.calls.execute(call, in: slot, limits) { [self] result in complete(run, result, commits: commits) }
+    components.calls.execute(call, in: slot, limits) { [self] result in complete(active, result, commits: commits) }
   }
 
-  @inline(never) private func execute(_ call: AdvisoryCall, of run: Run, _ limits: SessionCalls.Limits) {
+  @inline(never) private func execute(_ call: AdvisoryCall, of active: ActiveRequest, _ limits: SessionCalls.Limits) {
     let transactions = { [main, autonomous] in [main.transaction, autonomous.transaction] }
     components.advisoryLocks.execute(call, of: id, transactions: transactions, limits) { [self] failure in
-      complete(run, failure.map { .failure($0) } ?? .success(.done), commits: false)
+      complete(active, failure.map { .failure($0) } ?? .success(.done), commits: false)
     }
   }
 
   /// Handles the result of a call.
-  private func complete(_ run: Run, _ result: Result<SessionResult, SessionFailure>, commits: Bool) {
-    guard current === run else { return }
-    if lane.lacksLease, withholdSuccess(of: run, result, commits: commits) { return }
-    if commits { rollBack(run.request.slot) }
+  private func complete(_ active: ActiveRequest, _ result: Result<SessionResult, SessionFailure>, commits: Bool) {
+    guard current === active else { return }
+    if lane.lacksLease, withholdSuccess(of: active, result, commits: commits) { return }
+    if commits { rollBack(active.request.slot) }
     switch result {
-    case .failure(let failure): finish(run, failure)
+    case .failure(let failure): finish(active, failure)
     case .success(let result):
-      run.results.append(result)
+      active.results.append(result)
       // Calls that complete at once must not deepen the stack.
-      if run.results.count % 16 == 0 {
-        lane.resumeSoon { if self.current === run { self.proceed(run) } }
+      if active.results.count % 16 == 0 {
+        lane.resumeSoon { if self.current === active { self.proceed(active) } }
       } else {
-        proceed(run)
+        proceed(active)
       }
     }
   }
 
   /// Looks at all remaining calls, because they may be sent together.
-  @inline(never) private func needsLease(_ run: Run) -> Bool {
-    run.request.calls[run.results.count...].contains { $0.needsLease(in: lane.catalog) }
+  @inline(never) private func needsLease(_ active: ActiveRequest) -> Bool {
+    active.request.calls[active.results.count...].contains { $0.needsLease(in: lane.catalog) }
   }
 
   /// Ends the request if its call has written something, which a lane without a lease must not acknowledge. Returns whether it has.
   @inline(never) private func withholdSuccess(
-    of run: Run, _ result: Result<SessionResult, SessionFailure>, commits: Bool
+    of active: ActiveRequest, _ result: Result<SessionResult, SessionFailure>, commits: Bool
   ) -> Bool {
     guard case .success(let success) = result else { return false }
     if commits {
-      guard let transaction = slot(run.request.slot).transaction,
+      guard let transaction = slot(active.request.slot).transaction,
         transaction.writtenBytes > 0 || transaction.runs != nil
       else { return false }
-      rollBack(run.request.slot)
+      rollBack(active.request.slot)
     } else {
-      guard case .perform(let operation)? = run.call, operation.needsPrimary, case .reply(let reply) = success,
+      guard case .perform(let operation)? = active.call, operation.needsPrimary, case .reply(let reply) = success,
         reply.problem == nil
       else { return false }
     }
-    finish(run, .problem(.leaseEnded))
+    finish(active, .problem(.leaseEnded))
     return true
   }
 
   /// Starts the next calls together. Returns false if they cannot be combined.
-  private func proceedTogether(_ run: Run, _ slot: TransactionSlot, _ limits: SessionCalls.Limits) -> Bool {
-    components.calls.executeTogether(run.request.calls[run.results.count...], in: slot, limits) {
+  private func proceedTogether(_ active: ActiveRequest, _ slot: TransactionSlot, _ limits: SessionCalls.Limits) -> Bool
+  {
+    components.calls.executeTogether(active.request.calls[active.results.count...], in: slot, limits) {
       [self] results, failure in
-      guard current === run else { return }
-      run.results += results
-      if let failure { finish(run, failure) } else { proceed(run) }
+      guard current === active else { return }
+      active.results += results
+      if let failure { finish(active, failure) } else { proceed(active) }
     }
   }
 
-  private func finish(_ run: Run, _ failure: SessionFailure?) {
+  private func finish(_ active: ActiveRequest, _ failure: SessionFailure?) {
     current = nil
     components.directories.refresh()
     var reply = SessionReply(
-      results: run.results, failure: failure, directory: components.directories.directory, oldestSnapshot: nil)
-    if case .refreshDirectory = run.request.calls.first {
+      results: active.results, failure: failure, directory: components.directories.directory, oldestSnapshot: nil)
+    if case .refreshDirectory = active.request.calls.first {
       reply.oldestSnapshot = components.monitor.oldestSnapshot
       reply.retention = Retention(lane.catalog, isDiskFull: components.spaceBudget.lacksDiskSpace)
     }
-    if run.request.reportsShards {
-      reply.shards = Set(zip(run.request.calls, run.results).flatMap(keysRead).map(components.client.shard))
+    if active.request.reportsShards {
+      reply.shards = Set(zip(active.request.calls, active.results).flatMap(keysRead).map(components.client.shard))
     }
-    if run.isStarting { run.reply = reply } else { lane.effects.sessionReplies.append((id, reply)) }
+    if active.isStarting { active.reply = reply } else { lane.effects.sessionReplies.append((id, reply)) }
   }
 
   private func keysRead(by call: SessionCall, _ result: SessionResult) -> [[UInt8]] {

@@ -487,13 +487,13 @@ final class SessionCalls {
   private func requestLatest(_ keys: [[UInt8]], until deadline: Instant, then done: @escaping Completion) {
     var rows = Array(repeating: RowState(version: nil, storedBytes: 0, row: nil, isOwn: false), count: keys.count)
     let reader = TransactionID.placeholder(on: lane.settings.me.node)
-    let runs = client.partition(Array(keys.indices), countMax: TransactionLimits.keysMax) {
+    let slices = client.partition(Array(keys.indices), countMax: TransactionLimits.keysMax) {
       keys[$0]
     } bytes: {
       keys[$0].count
     }
-    client.forEach(runs) { [self] run, next in
-      client.sendAll(run, until: deadline) {
+    client.forEach(slices) { [self] slice, next in
+      client.sendAll(slice, until: deadline) {
         ShardRequest(reader, .get($0.map { keys[$0] }, at: nil))
       } take: { response, positions in
         guard case .rows(let states, _) = response else { return nil }

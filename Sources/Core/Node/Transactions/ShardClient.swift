@@ -208,11 +208,11 @@ final class ShardClient {
 
   // MARK: - Many keys
 
-  /// Divides items that are sorted by key into runs that the local catalog places in one shard, and that fit one request. While
-  /// clients are active, the runs are shorter than `countMax`, so that each request is a small step for its shard.
+  /// Divides items that are sorted by key into slices that the local catalog places in one shard, and that fit one request. While
+  /// clients are active, the slices are shorter than `countMax`, so that each request is a small step for its shard.
   func partition<Item>(_ items: [Item], countMax: Int, key: (Item) -> [UInt8], bytes: (Item) -> Int) -> [[Item]] {
     let countMax = lane.budget.requestRows(of: countMax)
-    var (runs, shard, size) = ([[Item]](), ShardID?.none, 0)
+    var (slices, shard, size) = ([[Item]](), ShardID?.none, 0)
     // The table of the previous item, if it has only one shard.
     var wholeTable: TableID?
     for item in items {
@@ -224,14 +224,14 @@ final class ShardClient {
         wholeTable = items.count > 1 && !lane.catalog.isSplit(table) ? table : nil
       }
       let more = bytes(item)
-      if place != shard || runs[runs.count - 1].count == countMax || size + more > Self.requestBytes {
-        runs.append([])
+      if place != shard || slices[slices.count - 1].count == countMax || size + more > Self.requestBytes {
+        slices.append([])
         (shard, size) = (place, 0)
       }
-      runs[runs.count - 1].append(item)
+      slices[slices.count - 1].append(item)
       size += more
     }
-    return runs
+    return slices
   }
 
   /// Leaves space in a command for one row of the maximum size.

@@ -5,7 +5,7 @@ import FSServer
 
 /// Runs the fibers of one lane, one slice at a time, and sends them to workers and other lanes. `ScheduledFiber` has their states.
 final class FiberScheduler {
-  let queue: RunQueue
+  let queue: ReadyQueue
   private let ring: Ring
   private let lanes: Lanes
   private let stacks: StackPool
@@ -21,7 +21,7 @@ final class FiberScheduler {
   private static let retryInterval = Nanoseconds.milliseconds(50)
 
   init(ring: Ring, lanes: Lanes, stacks: StackPool) {
-    queue = RunQueue(lane: lanes.own)
+    queue = ReadyQueue(lane: lanes.own)
     self.ring = ring
     self.lanes = lanes
     self.stacks = stacks

@@ -49,7 +49,7 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   private static let noLane = -1
 
   /// The queue of the lane that has the fiber. A counted reference would make the lanes write to each other's memory.
-  private unowned(unsafe) var queue: RunQueue
+  private unowned(unsafe) var queue: ReadyQueue
   /// Set for the whole time in which the body can run.
   private var fiber: Fiber?
 
@@ -69,13 +69,13 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   private let waitingLane = Atomic(ScheduledFiber.noLane)
 
   // Only the lane that has the fiber uses these.
-  /// The position of the fiber's deadline in `RunQueue`.
+  /// The position of the fiber's deadline in `ReadyQueue`.
   var timerIndex: Int?
   /// Called on `lane` if the body traps within `containingTraps`.
   var onTrap: ((ContainedTrap) -> Void)?
 
   /// - Parameter isInBackground: Whether the fiber works for a statement that is already known to be large.
-  init(queue: RunQueue, isInBackground: Bool = false) {
+  init(queue: ReadyQueue, isInBackground: Bool = false) {
     self.queue = queue
     lane = queue.lane
     if isInBackground { usedSlices = Self.smallSlicesMax }
@@ -104,7 +104,7 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   }
 
   /// Makes the fiber ready in the lane of `queue`, to which its previous lane has passed it.
-  func arrive(in queue: RunQueue) {
+  func arrive(in queue: ReadyQueue) {
     precondition(
       waitingLane.load(ordering: .relaxed) == Self.noLane && timerIndex == nil,
       "a fiber changes its lane while no run queue has it")

@@ -60,7 +60,7 @@ final class WorkerPool {
   }
 
   /// Handles a completion with the token `sessions`, and adds the fibers that have returned to `queue`.
-  func complete(_ result: Int32, at now: Instant, into queue: RunQueue) {
+  func complete(_ result: Int32, at now: Instant, into queue: ReadyQueue) {
     for (worker, fiber) in returns.take(result) {
       idle.append((worker, now))
       queue.append(fiber)

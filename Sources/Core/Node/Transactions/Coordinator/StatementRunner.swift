@@ -233,8 +233,8 @@ final class StatementRunner {
   ) {
     let readSetMax = lane.settings.transactions.readSetMax
     client.forEach(client.partition(keys, countMax: TransactionLimits.keysMax, key: { $0 }, bytes: \.count)) {
-      [self] run, next in
-      client.sendAll(run, until: deadline) {
+      [self] slice, next in
+      client.sendAll(slice, until: deadline) {
         transaction.request(.get($0, at: timestamp), before: generation)
       } take: { response, keys in
         guard case .rows(let states, _) = response else { return nil }
@@ -272,8 +272,8 @@ final class StatementRunner {
     until deadline: Instant,
     then done: @escaping ShardClient.Completion
   ) {
-    let runs = client.partition(rows, countMax: TransactionLimits.keysMax, key: { $0.key }, bytes: { $0.key.count })
-    lock(runs[...], Locking(wanted: wanted, transaction: transaction, found: found, deadline: deadline), then: done)
+    let slices = client.partition(rows, countMax: TransactionLimits.keysMax, key: { $0.key }, bytes: { $0.key.count })
+    lock(slices[...], Locking(wanted: wanted, transaction: transaction, found: found, deadline: deadline), then: done)
   }
 
   /// What the requests for one list of locks have in common.
@@ -295,42 +295,42 @@ final class StatementRunner {
     }
   }
 
-  /// Locks runs of rows, each of which is in one shard. It asks several shards at once, until it has to wait in one.
+  /// Locks slices of rows, each of which is in one shard. It asks several shards at once, until it has to wait in one.
   private func lock(
-    _ runs: ArraySlice<LockAttempt.Run>, _ locking: Locking, then done: @escaping ShardClient.Completion
+    _ slices: ArraySlice<LockAttempt.Slice>, _ locking: Locking, then done: @escaping ShardClient.Completion
   ) {
-    guard let first = runs.first, !locking.hasUnexpectedRow else { return done(nil) }
+    guard let first = slices.first, !locking.hasUnexpectedRow else { return done(nil) }
     let transaction = locking.transaction
-    guard let attempt = LockAttempt(runs, locking.wanted, in: transaction, at: lane.catalog.clusterVersion) else {
-      return wait(for: first, before: runs.dropFirst(), locking, then: done)
+    guard let attempt = LockAttempt(slices, locking.wanted, in: transaction, at: lane.catalog.clusterVersion) else {
+      return wait(for: first, before: slices.dropFirst(), locking, then: done)
     }
     attempt.start(
       for: transaction, through: client, bytesMax: locking.found?.bytesMax ?? .max, until: locking.deadline,
       request: locking.request
     ) { [self] in
-      for (position, run) in attempt.runs.enumerated() {
+      for (position, slice) in attempt.slices.enumerated() {
         let grants = attempt.granted[position]
-        let failure = note(grants, of: run, requestedIn: attempt.nextGeneration, locking)
-        if failure == nil, !locking.hasUnexpectedRow, grants.count == run.count { continue }
-        if position + 1 < attempt.runs.count {
+        let failure = note(grants, of: slice, requestedIn: attempt.nextGeneration, locking)
+        if failure == nil, !locking.hasUnexpectedRow, grants.count == slice.count { continue }
+        if position + 1 < attempt.slices.count {
           coordinator.unlock(transaction, generations: attempt.generations(after: position))
         }
         guard failure == nil, !locking.hasUnexpectedRow else { return done(failure) }
-        return wait(for: Array(run[grants.count...]), before: runs.dropFirst(position + 1), locking, then: done)
+        return wait(for: Array(slice[grants.count...]), before: slices.dropFirst(position + 1), locking, then: done)
       }
-      lock(runs.dropFirst(attempt.runs.count), locking, then: done)
+      lock(slices.dropFirst(attempt.slices.count), locking, then: done)
     }
   }
 
-  /// Locks one run, waiting if necessary, and then the later ones.
+  /// Locks one slice, waiting if necessary, and then the later ones.
   private func wait(
-    for run: LockAttempt.Run, before later: ArraySlice<LockAttempt.Run>, _ locking: Locking,
+    for slice: LockAttempt.Slice, before later: ArraySlice<LockAttempt.Slice>, _ locking: Locking,
     then done: @escaping ShardClient.Completion
   ) {
     let transaction = locking.transaction
     let generation = transaction.buffer.generation
     var failure: Problem?
-    client.sendAll(run, until: locking.deadline) { [self] rows in
+    client.sendAll(slice, until: locking.deadline) { [self] rows in
       transaction.noteLocks(in: client.shard(of: rows[0].key))
       return transaction.request(.lock(locking.request(for: rows)))
     } take: { [self] response, rows in

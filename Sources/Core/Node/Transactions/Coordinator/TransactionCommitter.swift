@@ -306,9 +306,9 @@ final class TransactionCommitter {
   ) {
     guard let anchor = transaction.anchor else { preconditionFailure("the anchor is chosen before the first intent") }
     lane.budget.spend(rows: writes.count)
-    let runs = client.partition(
+    let slices = client.partition(
       writes, countMax: lane.settings.transactions.commandRows, key: \.write.key, bytes: \.weight)
-    let parts = runs.map { (key: $0[0].write.key, rows: $0.map(\.write)) } + others.map { (key: $0, rows: []) }
+    let parts = slices.map { (key: $0[0].write.key, rows: $0.map(\.write)) } + others.map { (key: $0, rows: []) }
     client.forEach(parts) { [self] part, next in
       client.sendAll(part.rows, until: deadline) { rows in
         var write = WriteRequest(key: rows.first?.key ?? part.key, rows: rows, anchor: anchor, prepares: prepares)
@@ -360,10 +360,10 @@ final class TransactionCommitter {
     until deadline: Instant, then done: @escaping ShardClient.Completion
   ) {
     let since = transaction.tracksReads ? transaction.firstSnapshot : nil
-    let runs = client.partition(
+    let slices = client.partition(
       checks.rows.map { $0.check }, countMax: TransactionLimits.keysMax, key: { $0.key }, bytes: { $0.key.count })
-    client.forEach(runs) { [self] run, next in
-      client.sendAll(run, until: deadline) {
+    client.forEach(slices) { [self] slice, next in
+      client.sendAll(slice, until: deadline) {
         transaction.request(.check($0, since: since, through: timestamp))
       } take: { response, _ in
         if case .checked(let count) = response { count } else { nil }

@@ -7,7 +7,7 @@ import FSServer
 ///
 /// A fiber has at most one entry and one deadline. Most deadlines are idle timeouts, which are removed long before they pass. They
 /// are therefore kept unordered, which makes adding and removing one take constant time.
-final class RunQueue {
+final class ReadyQueue {
   let lane: LaneID
   private var ready = Deque<(fiber: ScheduledFiber, since: Instant)>()
   private var background = Deque<ScheduledFiber>()
