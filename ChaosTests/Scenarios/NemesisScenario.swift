@@ -96,7 +96,7 @@ struct NemesisScenario {
     try fault.inject()
     let (witness, begun) = (WorkerGroup(), Clock.now())
     witness.add { writer.run($0) }
-    defer { workers.adopt(witness.finish()) }
+    defer { workers.install(witness.finish()) }
     try fault.hold(for: length.lowerBound)
     if fault.writes == .succeed, witness.acknowledged == 0 {
       _ = witness.awaitProgress(1, limit: begun + length.upperBound - Clock.now())

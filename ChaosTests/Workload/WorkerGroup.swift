@@ -62,13 +62,13 @@ final class WorkerGroup: Sendable {
     running.enter()
     Thread { [self] in
       let result = work(self)
-      adopt(result)
+      install(result)
       running.leave()
     }.start()
   }
 
   /// Merges another log into the result of `finish`.
-  func adopt(_ other: Log) { log.withLock { $0.merge(other) } }
+  func install(_ other: Log) { log.withLock { $0.merge(other) } }
 
   /// Stops all workers, waits for them and returns their observations.
   func finish() -> Log {

@@ -389,7 +389,7 @@ package final class Node {
     case .leftBehind(let node, let generation): quorumRecovery.leftBehind(by: node, in: generation)
     case .clusterVersionHeard(let version): versionGuard.noteFinalized(version)
     case .lanesStarted(let lanes, let active): laneRegistration.start(lanes, active: active)
-    case .directoryChanged(let directory): peerDispatcher.adopt(directory)
+    case .directoryChanged(let directory): peerDispatcher.install(directory)
     case .siblingFailed(let fault): lane.fail(fault.text)
     case .requested(let request): router.accept(request)
     case .sessionClosed(let id): sessions.close(id)

@@ -96,7 +96,7 @@ extension RaftGroup {
   private func isRepairPeer(_ other: Member) -> Bool { configuration.contains(other) || repairPeers.contains(other) }
 
   private func requestLostEntries(of others: [Member], into effects: inout RaftEffects) {
-    guard let missing = missingEntries else { return adoptSalvaged() }
+    guard let missing = missingEntries else { return installSalvaged() }
     for other in others { send(.wanted(from: missing.from, through: missing.through), to: other, into: &effects) }
   }
 
@@ -273,14 +273,14 @@ extension RaftGroup {
   }
 
   /// Adopts the salvaged entries between the checkpoint and the first gap, when no peer can fill the gaps.
-  func adoptSalvagedBeforeGap() {
+  func installSalvagedBeforeGap() {
     guard checkpointMatchesLostLog, pendingRestart?.index == log.lastIndex else { return }
     salvagedEntries = zip(salvagedEntries, 1...).prefix { $0.index == log.lastIndex + UInt64($1) }.map(\.0)
-    adoptSalvaged()
+    installSalvaged()
   }
 
   /// Appends the salvaged entries once they are contiguous from the commit index.
-  private func adoptSalvaged() {
+  private func installSalvaged() {
     // Entries appended since the damage are never retracted, so they must be part of the repaired log.
     let place = salvagedPosition(log.lastIndex)
     let isThere = place < salvagedEntries.count && salvagedEntries[place].index == log.lastIndex

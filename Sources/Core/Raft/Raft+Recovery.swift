@@ -47,7 +47,7 @@ extension RaftGroup {
     handleGenerationBegan(generation, into: &effects)
     guard hardState.promised != nil else { return }
     // The entries that this log lost to damage are now unrecoverable too.
-    adoptSalvagedBeforeGap()
+    installSalvagedBeforeGap()
     (hardState.promised, salvagedEntries, repairPeers) = (nil, [], [])
     (hardStateChanged, hardStatePersistID) = (true, lastPersistID + 1)
   }

@@ -87,7 +87,7 @@ extension RaftGroup {
     // The snapshot's configuration may not allow this replica to campaign.
     if role != .follower { becomeFollower(in: term, leader: nil, into: &effects) }
     log.restart(at: mark.position, request: lastPersistID + 1)
-    adoptConfiguration(of: mark)
+    installConfiguration(of: mark)
     (unsavedInstalled, pendingRestart, salvagedEntries) = (mark.position, nil, [])
     noticeRemoval(into: &effects)
     guard case .follower(var following) = state else { return }
@@ -96,7 +96,7 @@ extension RaftGroup {
     state = .follower(following)
   }
 
-  private func adoptConfiguration(of mark: SnapshotMark) {
+  private func installConfiguration(of mark: SnapshotMark) {
     var adopted = ConfigurationAt(index: mark.configurationIndex, configuration: mark.configuration)
     #if PLANTED_BUGS
       if PlantedBug.snapshotWithoutConfiguration.isPlanted { adopted.configuration = configuration }

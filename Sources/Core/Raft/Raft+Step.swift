@@ -153,12 +153,12 @@ extension RaftGroup {
       configurationChanged()
     }
     log.append(entries, request: lastPersistID + 1)
-    for entry in entries where entry.kind == .configuration { adopt(entry) }
+    for entry in entries where entry.kind == .configuration { install(entry) }
     unsaved = unsaved.isEmpty ? Array(entries) : unsaved.filter { $0.index < first.index } + entries
   }
 
-  /// Adopts a configuration entry. It takes effect as soon as it is appended.
-  func adopt(_ entry: Entry) {
+  /// Installs a configuration entry. It takes effect as soon as it is appended.
+  func install(_ entry: Entry) {
     guard var configuration = try? Configuration(decoding: entry.payload) else {
       preconditionFailure("a configuration entry must be validated before it is appended")
     }

@@ -208,7 +208,7 @@ package final class RaftGroup {
     electionDeadline = .never
     state = .follower(FollowerState(leader: nil, verified: restored.committedIndex))
     configurationChanged()
-    for entry in restored.configurations { adopt(entry) }
+    for entry in restored.configurations { install(entry) }
     forgetConfigurations(appliedThrough: restored.committedIndex)
     if isIntact { markRemovedIfExcluded() }
     if let lost = restored.lostThrough { restartDamagedLog(lacking: lost, salvagedEntries: restored.salvagedEntries) }

@@ -32,7 +32,7 @@ package final class Keyring {
       }
       (table, secrets, isChanged) = (KeyTable(directory: directory ?? 0), [], true)
       try addKey(masters)
-      adopt(masters)
+      install(masters)
       return
     }
     let found: KeyTable
@@ -44,7 +44,7 @@ package final class Keyring {
     }
     (table, secrets, isChanged) = (found, [], false)
     secrets = try Self.unwrap(found, masters, path: path, keyFile: keyFile)
-    adopt(masters)
+    install(masters)
   }
 
   private static func unwrap(
@@ -72,7 +72,7 @@ package final class Keyring {
   func secret(_ id: UInt32) -> SecretKey? { table.keys.lastIndex { $0.id == id }.map { secrets[$0] } }
 
   /// Applies the master key file: rewraps all data keys with its first key, and turns encryption on or off.
-  private func adopt(_ masters: MasterKeys) {
+  private func install(_ masters: MasterKeys) {
     if masters.isPlain != table.isPlain {
       table.isPlain = masters.isPlain
       // Accept any plaintext until `limitPlain` records the last plaintext page and block.
@@ -96,7 +96,7 @@ package final class Keyring {
       throw KeyError("encryption can only be turned on or off at startup: restart the node")
     }
     try commit(write) { () throws(KeyError) in
-      adopt(masters)
+      install(masters)
       if !table.isPlain { try addKey(masters) }
     }
   }

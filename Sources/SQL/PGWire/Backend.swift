@@ -171,7 +171,7 @@ package final class Backend {
   @inline(never) private func changeLaneIfIdle() {
     guard isBetweenTransactions, let session, session.canChangeLane else { return }
     isMoveProposed = false
-    if let engine = stream.changeLane() { session.adopt(engine) }
+    if let engine = stream.changeLane() { session.install(engine) }
   }
 
   /// The message's body is valid until the next call.

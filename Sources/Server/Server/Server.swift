@@ -505,15 +505,15 @@ package final class Server {
   private func handleCertificateTask(_ task: Certificates.Effects) {
     if let finished = task.reply { lanes.respond(finished.reply, to: finished.request) }
     if let credentials = task.credentials {
-      adopt(credentials)
-      lanes.runInOthers { [files = credentials.files] in $0.certificates.follow(files).map($0.adopt) }
+      install(credentials)
+      lanes.runInOthers { [files = credentials.files] in $0.certificates.follow(files).map($0.install) }
     }
     if task.hasFinishedReloading { process?.reloadFinished() }
   }
 
-  private func adopt(_ credentials: NodeCredentials) {
-    clients.trust.adopt(credentials)
-    if let context = credentials.client { links.adopt(context, now) }
+  private func install(_ credentials: NodeCredentials) {
+    clients.trust.install(credentials)
+    if let context = credentials.client { links.install(context, now) }
   }
 
   // MARK: - Effects

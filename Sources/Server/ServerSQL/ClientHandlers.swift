@@ -38,7 +38,7 @@ final class ClientHandlers: SQLHandlers {
 
   func open(_ connection: Connection) { postgreSQL.open(connection) }
 
-  func adopt(_ client: any PostgreSQLClient, _ connection: Connection) { postgreSQL.adopt(.of(client), connection) }
+  func install(_ client: any PostgreSQLClient, _ connection: Connection) { postgreSQL.install(.of(client), connection) }
 
   func receive(_ connection: Connection) { postgreSQL.receive(connection) }
 

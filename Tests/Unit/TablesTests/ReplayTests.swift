@@ -29,8 +29,8 @@ import Testing
     return writer.bytes
   }
 
-  private func adopt(_ key: [UInt8], _ value: [UInt8]?, at shard: Shard) {
-    shard.disk.run { (store) throws(PrepareFailure) in try shard.machine.adopt(key: key, value: value, store: store) }
+  private func install(_ key: [UInt8], _ value: [UInt8]?, at shard: Shard) {
+    shard.disk.run { (store) throws(PrepareFailure) in try shard.machine.install(key: key, value: value, store: store) }
   }
 
   /// Applies the first command to both shards. `lagging` then adopts the final state of row "m" and of the idempotency
@@ -41,7 +41,7 @@ import Testing
     _ = lagging.apply(commands[0])
     let row = whole.entries().first { $0.key[0] == StateKey.rowKind && $0.key.contains(UInt8(ascii: "m")) }?.key ?? []
     for (key, value) in whole.entries() where key == row || key[0] != StateKey.rowKind {
-      adopt(key, value, at: lagging)
+      install(key, value, at: lagging)
     }
     lagging.machine.replay = Replay()
     lagging.machine.replay?.keysAhead = [(row, row + [0])]
@@ -78,9 +78,9 @@ import Testing
   @Test func adoptingEntriesRepairsAWrongInference() throws {
     let (whole, lagging) = replay([try batch("m", "b"), try batch("a", "b", "m!"), try batch("m")])
     try #require(lagging.machine.totals.rows == 3 && whole.machine.totals.rows == 2)
-    for (key, _) in lagging.entries() { adopt(key, whole.entries().first { $0.key == key }?.value, at: lagging) }
-    adopt([], [1], at: lagging)
-    adopt([IdempotencyRecord.slotRecordKind], [1], at: lagging)
+    for (key, _) in lagging.entries() { install(key, whole.entries().first { $0.key == key }?.value, at: lagging) }
+    install([], [1], at: lagging)
+    install([IdempotencyRecord.slotRecordKind], [1], at: lagging)
     lagging.checkTotals()
     #expect(lagging.machine.totals == whole.machine.totals)
   }

@@ -233,9 +233,9 @@ final class PeerDispatcher {
     if peerSet.updateDirectory() { updatePeers() }
   }
 
-  func adopt(_ directory: NodeDirectory) {
+  func install(_ directory: NodeDirectory) {
     lane.routesGeneration += 1
-    peerSet.adoptDirectory(directory)
+    peerSet.installDirectory(directory)
     updatePeers()
   }
 

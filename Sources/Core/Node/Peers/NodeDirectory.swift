@@ -20,7 +20,7 @@ package struct NodeDirectory: Sendable {
 
   private var records: [NodeRecord] = []
   /// Whether this is a copy of lane 0's directory, and the catalog is ignored.
-  private var isAdopted = false
+  private var isInstalled = false
 
   /// A generation that no catalog reaches.
   private static let nothingSeen = UInt64.max
@@ -31,7 +31,7 @@ package struct NodeDirectory: Sendable {
   @discardableResult
   mutating func follow(_ settings: NodeSettings, _ catalog: Catalog) -> Bool {
     catalogSeen = catalog.generation
-    guard !isAdopted else { return false }
+    guard !isInstalled else { return false }
     records = catalog.nodes
     let found = NodeDirectory.overlaid(settings.addresses, by: catalog.nodes)
     let own = catalog.node(settings.me.node)
@@ -47,8 +47,8 @@ package struct NodeDirectory: Sendable {
 
   /// Takes over lane 0's directory. Another lane cannot rely on its own catalog, which it may receive only from a node that
   /// it does not know yet.
-  mutating func adopt(_ other: NodeDirectory) {
-    (addresses, records, isSelfRemoved, isAdopted) = (other.addresses, other.records, other.isSelfRemoved, true)
+  mutating func install(_ other: NodeDirectory) {
+    (addresses, records, isSelfRemoved, isInstalled) = (other.addresses, other.records, other.isSelfRemoved, true)
     generation += 1
   }
 

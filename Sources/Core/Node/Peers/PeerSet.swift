@@ -212,7 +212,7 @@ final class PeerSet {
   /// Rebuilds the node directory from the catalog. Returns true if it changed.
   func updateDirectory() -> Bool { nodeDirectory.follow(lane.settings, lane.catalog) }
 
-  func adoptDirectory(_ directory: NodeDirectory) { nodeDirectory.adopt(directory) }
+  func installDirectory(_ directory: NodeDirectory) { nodeDirectory.install(directory) }
 
   /// Makes the next turn rebuild the node directory, because a snapshot has replaced the catalog.
   func forgetCatalog() { nodeDirectory.forgetCatalog() }

@@ -45,9 +45,9 @@ final class SalvageReplay {
   var hasMetGoal = false
   /// The next key to copy if the replay reaches the goal with the wrong hash. All readable ranges are then copied from
   /// a replica that is at the goal, starting with the idempotency records, which are usually the only difference.
-  var adoptFrom: [UInt8]? = ShardMachine.firstRecordKey
-  var adoptsRows = false
-  var adoption: RangeAdoption?
+  var installFrom: [UInt8]? = ShardMachine.firstRecordKey
+  var installsRows = false
+  var installation: RangeInstallation?
 
   init(_ machine: ShardMachine, _ record: ReplicaRecord) { (self.machine, self.record) = (machine, record) }
 
@@ -57,7 +57,7 @@ final class SalvageReplay {
 }
 
 /// Overwrites a key range of a tree with the contents that another replica has.
-final class RangeAdoption {
+final class RangeInstallation {
   private let end: [UInt8]?
   private let theirKeys: Set<[UInt8]>
   /// The key from which the tree may still have entries that the other replica lacks.
@@ -74,7 +74,7 @@ final class RangeAdoption {
   func apply(on machine: ShardMachine, _ store: Store) throws(PrepareFailure) {
     while true {
       while let change = changes.first {
-        try machine.adopt(key: change.key, value: change.value, store: store)
+        try machine.install(key: change.key, value: change.value, store: store)
         changes.removeFirst()
       }
       guard let start = unseen else { return }

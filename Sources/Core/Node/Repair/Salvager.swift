@@ -158,13 +158,13 @@ final class Salvager {
   ) {
     guard let incoming = replica.receiving.incoming, incoming.id == id, let salvage = incoming.salvage,
       salvage.isRequested,
-      salvage.next ?? salvage.replay?.adoptFrom == start
+      salvage.next ?? salvage.replay?.installFrom == start
     else { return }
     salvage.isRequested = false
     guard let range else { return scheduleStep(replica, after: .milliseconds(1)) }
     if let replay = salvage.replay, point == salvage.goal {
-      replay.adoption = range.rows.map { RangeAdoption(from: start, rows: $0, before: range.end) }
-      (replay.adoptFrom, salvage.abortAt) = (range.end, .never)
+      replay.installation = range.rows.map { RangeInstallation(from: start, rows: $0, before: range.end) }
+      (replay.installFrom, salvage.abortAt) = (range.end, .never)
       return scheduleStep(replica, after: .zero)
     }
     guard range.rows != nil, salvage.replay == nil else {
@@ -211,7 +211,7 @@ final class Salvager {
   private func continueReplay(_ replica: Replica, _ replay: SalvageReplay, of salvage: Salvage) {
     let goal = salvage.goal
     if replay.hasMetGoal, replay.record.appliedOrdinal == 0 { return replayed(replica, replay) }
-    guard replay.hasMetGoal || replay.point.isBefore(goal) else { return adoptGoal(replica, replay, of: salvage) }
+    guard replay.hasMetGoal || replay.point.isBefore(goal) else { return installGoal(replica, replay, of: salvage) }
     guard let entry = replay.entries.first else { return loadToReplay(replica, replay) }
     do throws(DecodeError) {
       if entry.kind == .command, try !apply(entry, replica, replay, of: salvage) { return }
@@ -221,15 +221,15 @@ final class Salvager {
     if replay.point == goal { replay.hasMetGoal = true }
   }
 
-  private func adoptGoal(_ replica: Replica, _ replay: SalvageReplay, of salvage: Salvage) {
-    do throws(PrepareFailure) { try replay.adoption?.apply(on: replay.machine, lane.store) } catch {
+  private func installGoal(_ replica: Replica, _ replay: SalvageReplay, of salvage: Salvage) {
+    do throws(PrepareFailure) { try replay.installation?.apply(on: replay.machine, lane.store) } catch {
       return installer.stall(replica, by: error)
     }
-    replay.adoption = nil
+    replay.installation = nil
     replay.hasMetGoal = replay.point == salvage.goal
     guard !replay.hasMetGoal, let id = replica.receiving.incoming?.id else { return }
-    if replay.adoptFrom == nil, !replay.adoptsRows { (replay.adoptFrom, replay.adoptsRows) = ([0], true) }
-    guard let start = replay.adoptFrom else { return abortSalvage(replica) }
+    if replay.installFrom == nil, !replay.installsRows { (replay.installFrom, replay.installsRows) = ([0], true) }
+    guard let start = replay.installFrom else { return abortSalvage(replica) }
     requestFromDonor(replica, salvage, .rangeWanted(id: id, start, before: nil))
   }
 

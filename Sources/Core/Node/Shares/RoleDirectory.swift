@@ -31,7 +31,7 @@ package final class RoleDirectory {
   package init() {}
 
   /// Replaces the source of the facts. Its results must not change until the next call.
-  package func adopt(superusers: @escaping () -> [String], lookUp: @escaping (String) -> RoleStanding) {
+  package func install(superusers: @escaping () -> [String], lookUp: @escaping (String) -> RoleStanding) {
     listSuperusers = superusers
     self.lookUp = lookUp
     known = [:]

@@ -8,7 +8,7 @@ extension Store {
     growTable(through: Int(id.rawValue))
     let page = Page(takeFrame())
     page.format(kind: kind, level: level, id: id, birth: epoch, clearing: isCleared)
-    adopt(page.base, as: id)
+    install(page.base, as: id)
     return page
   }
 
@@ -33,11 +33,11 @@ extension Store {
     }
     let page = Page(frame)
     page.relabel(kind: .tree, level: level, id: id, birth: epoch)
-    adopt(frame, as: id)
+    install(frame, as: id)
     return page
   }
 
-  private func adopt(_ frame: UnsafeMutableRawPointer, as id: PageID) {
+  private func install(_ frame: UnsafeMutableRawPointer, as id: PageID) {
     let entry = entry(id)
     if entry.pointee.frame != nil {
       precondition(entry.pointee.state == .clean, "a free page is absent or clean")

@@ -160,13 +160,13 @@ import FSStore
 
   /// Sets a row or an idempotency entry to the value that another replica has; nil deletes it. Other kinds of entry are
   /// ignored.
-  package func adopt(key: [UInt8], value: [UInt8]?, store: Store) throws(PrepareFailure) {
+  package func install(key: [UInt8], value: [UInt8]?, store: Store) throws(PrepareFailure) {
     guard !key.isEmpty else { return }
     changeTimes = nil
     try staged(store) { (area) throws(PrepareFailure) in
       let old = try area.entry(key)
       guard old?.value != value, let bytes = value ?? old?.value else { return }
-      if key[0] == StateKey.rowKind { return try adoptRow(key, value, old: old?.hash, area) }
+      if key[0] == StateKey.rowKind { return try installRow(key, value, old: old?.hash, area) }
       guard key.withBytes({ key in bytes.withBytes { IdempotencyRecord.isEntry(key, $0) } }) else { return }
       let entry = TreeEntry(key: key, value: bytes)
       let idempotency = IdempotentWrites(area: area)
@@ -174,7 +174,7 @@ import FSStore
     }
   }
 
-  private func adoptRow(_ key: [UInt8], _ value: [UInt8]?, old: UInt64?, _ area: StagingArea) throws(PrepareFailure) {
+  private func installRow(_ key: [UInt8], _ value: [UInt8]?, old: UInt64?, _ area: StagingArea) throws(PrepareFailure) {
     try key.withBytes { (key) throws(PrepareFailure) in
       if let value {
         let start = buffers.staging.appendRawValue { $0.append(contentsOf: value) }

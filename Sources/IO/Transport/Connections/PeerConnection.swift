@@ -39,7 +39,7 @@ package final class PeerConnection {
   }
 
   /// Switches to the CAs of a reloaded context. Returns false if they no longer include the CA of the peer's certificate.
-  package func adopt(_ context: TLSContext) -> Bool { channel.adopt(context) }
+  package func install(_ context: TLSContext) -> Bool { channel.install(context) }
 
   package var identity: PeerIdentity { channel.identity }
 

@@ -91,7 +91,7 @@ package final class ServerConnection {
   package var encryption: (version: String, cipher: String, bits: Int)? { channel.encryption }
 
   /// Switches to the CAs of a reloaded context. Returns false if they no longer include the CA of the peer's certificate.
-  package func adopt(_ context: TLSContext) -> Bool { channel.adopt(context) }
+  package func install(_ context: TLSContext) -> Bool { channel.install(context) }
 
   /// Returns what the connection holds of the calling thread's budget. The protocol must be known, all frames must have been
   /// taken, and no HTTP request may have been.

@@ -60,7 +60,7 @@ extension Channel {
 
   /// Switches to the CAs of a reloaded context, which also applies to a handshake in progress. Returns false if the
   /// peer's certificate came from a CA that is no longer trusted. The caller must then close the connection.
-  func adopt(_ reloaded: TLSContext) -> Bool {
+  func install(_ reloaded: TLSContext) -> Bool {
     guard isSecure else { return true }
     context = reloaded
     guard let anchor else { return true }

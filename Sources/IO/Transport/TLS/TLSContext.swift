@@ -4,7 +4,7 @@ import FSPrimitives
 /// The certificates, keys and policy shared by many connections. Only TLS 1.3 is allowed. Early data is disabled, and
 /// so is session resumption, which would skip the check for a certificate that has since expired.
 ///
-/// To rotate certificates, create a new context. Open connections keep their session (see `Channel.adopt`).
+/// To rotate certificates, create a new context. Open connections keep their session (see `Channel.install`).
 package final class TLSContext {
   package enum Role: Sendable { case server, client }
 

@@ -56,20 +56,20 @@ struct TemplateFields {
     case .fraction(let digits): precision = digits
     case .year(let digits):
       yearDigits = digits
-      try adopt(.gregorian)
+      try install(.gregorian)
     case .yearWithComma:
       yearDigits = 4
-      try adopt(.gregorian)
+      try install(.gregorian)
     case .isoYear(let digits):
       yearDigits = digits
-      try adopt(.isoWeek)
-    case .month, .monthName, .romanMonth, .weekOfYear, .weekOfMonth, .dayOfYear, .day, .weekday: try adopt(.gregorian)
-    case .isoWeek, .isoDayOfYear, .isoWeekday: try adopt(.isoWeek)
+      try install(.isoWeek)
+    case .month, .monthName, .romanMonth, .weekOfYear, .weekOfMonth, .dayOfYear, .day, .weekday: try install(.gregorian)
+    case .isoWeek, .isoDayOfYear, .isoWeekday: try install(.isoWeek)
     default: break
     }
   }
 
-  private mutating func adopt(_ needed: Convention) throws {
+  private mutating func install(_ needed: Convention) throws {
     guard convention ?? needed == needed else {
       throw SQLError(
         .invalidDatetimeFormat, "invalid combination of date conventions",

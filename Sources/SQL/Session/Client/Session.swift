@@ -106,7 +106,7 @@ package final class Session {
   }
 
   /// Continues with the engine of the lane to which the host has moved.
-  package func adopt(_ engine: SQLEngine) { state.adopt(engine) }
+  package func install(_ engine: SQLEngine) { state.install(engine) }
 
   /// The time by which a client that is idle from now on must send its next message, or nil if there is no limit.
   package var idleDeadline: Instant? {

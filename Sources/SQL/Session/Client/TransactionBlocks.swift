@@ -106,7 +106,7 @@ final class TransactionBlocks {
       return "SET"
     case .importSnapshot(let identifier):
       warnIfNoBlock("SET TRANSACTION")
-      try ExportedSnapshot.adopt(identifier, session.openTransaction())
+      try ExportedSnapshot.install(identifier, session.openTransaction())
       return "SET"
     case .commit(let chains): return try end(commits: status != .failed, chains: chains)
     case .rollback(let chains): return try end(commits: false, chains: chains)

@@ -26,7 +26,7 @@ package enum ExportedSnapshot {
   }
 
   /// Throws 22023 if the identifier is malformed or its transaction has ended.
-  package static func adopt(_ identifier: String, _ transaction: SQLTransaction) throws {
+  package static func install(_ identifier: String, _ transaction: SQLTransaction) throws {
     try transaction.checkCanImportSnapshot()
     let invalid = SQLError(
       .invalidParameterValue, "invalid snapshot identifier: \"\(identifier.prefix(100))\"",

@@ -58,7 +58,7 @@ package final class NodeClient: StorageSession {
   }
 
   /// Continues with the engine of another lane of the node.
-  func adopt(_ next: SQLEngine) {
+  func install(_ next: SQLEngine) {
     engine = next
     shared = SQLEngine.View()
     // The lane may lag behind the previous one. Even a failed request brings its directory.

@@ -90,11 +90,11 @@ package final class SessionState: CatalogContext {
   ///
   /// Whatever the session has derived from a catalog or a directory is then out of date, as after a schema change, because
   /// no two lanes have the same catalog object or directory generation.
-  package func adopt(_ next: SQLEngine) {
+  package func install(_ next: SQLEngine) {
     precondition(currentTransaction == nil, "a session changes its lane between transactions")
     spareTransaction = nil
     settings.planningScope = nil
-    node.adopt(next)
+    node.install(next)
   }
 
   // MARK: - Transactions

@@ -279,7 +279,7 @@ package final class PreparedStatement {
     if let (shared, values) = findShared(in: scope, session, where: { types.isIdentical(to: $0.declaredTypes) }) {
       if shared.plan.usesCatalog { try session.transaction.requireCurrentCatalog() }
       releasePlan()
-      try adopt(shared, values, in: scope, session)
+      try install(shared, values, in: scope, session)
       parameterTypes = shared.parameterTypes
       declared = (types, scope)
       return shared.plan.result
@@ -337,7 +337,7 @@ package final class PreparedStatement {
         planned?.scope = scope
         literalValues = found.literals
       } else {
-        try adoptShared(in: scope, session, if: serves)
+        try installShared(in: scope, session, if: serves)
       }
     }
     if planned?.isLarge == true { session.leaveLane() }
@@ -362,10 +362,10 @@ package final class PreparedStatement {
     }
     releasePlan()
     engine = session.node.engine
-    try adoptShared(in: scope, session) { _, _ in true }
+    try installShared(in: scope, session) { _, _ in true }
   }
 
-  private func adoptShared(
+  private func installShared(
     in scope: PlanningScope, _ session: SessionState, if serves: (StatementPlan, [Datum]) -> Bool
   ) throws {
     let types = parameterTypes ?? []
@@ -374,7 +374,7 @@ package final class PreparedStatement {
     let found = findShared(in: scope, session, serving: serves) { shared in
       types.isIdentical(to: shared.parameterTypes) && (declaredTypes == nil || shared.declaredTypes == declaredTypes)
     }
-    if let (shared, values) = found { try adopt(shared, values, in: scope, session) }
+    if let (shared, values) = found { try install(shared, values, in: scope, session) }
   }
 
   /// Returns the types that Parse would have to declare now in order to get `parameterTypes`, if they are known.
@@ -402,7 +402,8 @@ package final class PreparedStatement {
     return nil
   }
 
-  private func adopt(_ shared: SharedPlan, _ values: [Datum], in scope: PlanningScope, _ session: SessionState) throws {
+  private func install(_ shared: SharedPlan, _ values: [Datum], in scope: PlanningScope, _ session: SessionState) throws
+  {
     literalValues = values
     planned = KeptPlan(
       scope: scope, instance: engine.plans.takeInstance(of: shared), shared: shared,

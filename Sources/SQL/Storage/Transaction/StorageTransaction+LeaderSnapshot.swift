@@ -63,7 +63,7 @@ extension StorageTransaction {
     let reply = session.send(SessionRequest(slot, [.takeLeaderSnapshot(read)]))
     if let failure = reply.failure { throw session.error(for: failure) }
     guard case .leaderSnapshot(let timestamp, let result, let rows) = reply.results[0] else { return nil }
-    adopt(LocalSnapshot(timestamp: timestamp, tables: read.tables))
+    install(LocalSnapshot(timestamp: timestamp, tables: read.tables))
     for row in rows { indexedRows[row.key] = row.row }
     try checkPreconditionsAtLatest()
     return result

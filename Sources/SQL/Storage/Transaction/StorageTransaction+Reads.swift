@@ -53,14 +53,14 @@ extension StorageTransaction {
     guard let local = localForShortCall() else { return }
     let tables = scope.tables
     if let timestamp = local.takeLocalSnapshot(of: tables, in: slot) {
-      adopt(LocalSnapshot(timestamp: timestamp, tables: tables))
+      install(LocalSnapshot(timestamp: timestamp, tables: tables))
     } else if tables.count <= SnapshotRead.tablesMax {
       leaderScope = scope
     }
   }
 
   /// Makes the statement read at a snapshot that the slot now holds.
-  func adopt(_ snapshot: LocalSnapshot) {
+  func install(_ snapshot: LocalSnapshot) {
     localSnapshot = snapshot
     state.needsSnapshot = false
     state.holdsSnapshot = true

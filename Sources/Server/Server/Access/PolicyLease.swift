@@ -87,7 +87,7 @@ package final class PolicyLease {
       failedAt = latest == nil ? clock.now : nil
       if let latest {
         readEpoch = startEpoch
-        adopt(latest, readAt: now)
+        install(latest, readAt: now)
       }
       finished()
     }
@@ -95,7 +95,7 @@ package final class PolicyLease {
   }
 
   /// Uses a policy that was current at `time` or later.
-  func adopt(_ latest: AccessPolicy, readAt time: Instant) {
+  func install(_ latest: AccessPolicy, readAt time: Instant) {
     (readAt, renewsAt) = (time, time + Self.renewalAge)
     guard latest.version != policy.version else { return }
     (policy, isAuditing, principals, generation) = (latest, latest.isAuditing, [:], generation + 1)
@@ -103,7 +103,7 @@ package final class PolicyLease {
   }
 
   private func publishRoles() {
-    node.roles.adopt { [policy] in
+    node.roles.install { [policy] in
       policy.roles.filter(\.isSuperuser).map(\.name)
     } lookUp: { [policy] user in
       let principal = Principal(user, in: policy)

@@ -21,13 +21,13 @@ final class ClientTrust {
 
   /// Switches to reloaded credentials. Tokens are verified again, and connections whose certificate came from a CA that
   /// is no longer trusted are closed. Doing this here keeps both checks off the request path.
-  func adopt(_ credentials: NodeCredentials) {
+  func install(_ credentials: NodeCredentials) {
     context = credentials.server
     addLinkedCluster(to: credentials)
-    authenticator.adopt(credentials.verifier)
+    authenticator.install(credentials.verifier)
     for case let connection? in connections.slots where !connection.isEnding {
       connection.cachedToken = Authenticator.CachedToken()
-      guard let context, !connection.transport.adopt(context) else { continue }
+      guard let context, !connection.transport.install(context) else { continue }
       log.write(
         .info, "closed a connection: the CA of its certificate is no longer trusted",
         ["peer": connection.peer.map { "\($0)" } ?? "client"])
@@ -38,7 +38,7 @@ final class ClientTrust {
   /// Accepts the nodes and the clients of the linked cluster, and no longer those of an earlier one.
   func link(_ peer: LinkRecord.Peer?, credentials: NodeCredentials) {
     linkedCluster = peer
-    adopt(credentials)
+    install(credentials)
   }
 
   /// Adds the linked cluster's CAs to new credentials. They were validated before they entered the catalog.

@@ -13,7 +13,7 @@ import Glibc
 /// ones.
 package final class Authenticator {
   private var verifier: TokenVerifier
-  /// The verifier for the tokens of a linked cluster. Set it before `adopt`.
+  /// The verifier for the tokens of a linked cluster. Set it before `install`.
   var linked: TokenVerifier?
   private let node: Node
   private var verified: [[UInt8]: TokenClaims] = [:]
@@ -27,7 +27,7 @@ package final class Authenticator {
   }
 
   /// Replaces the verifier and empties both caches. The caller must also reset every `CachedToken`.
-  func adopt(_ verifier: TokenVerifier) {
+  func install(_ verifier: TokenVerifier) {
     self.verifier = verifier
     verified.removeAll()
     rejected.removeAll()

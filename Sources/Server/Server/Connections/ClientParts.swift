@@ -49,6 +49,6 @@ extension Clients {
         ring: ring, node: node, inbox: inbox, lanes: lanes, log: log, limits: limits, context: context,
         scratch: TransportScratch(), responder: responder, authenticator: authenticator, hello: hello, sql: sql,
         authorities: "", certificates: nil, tracing: nil, faults: nil))
-    access.lease.adopt(policy, readAt: .never)
+    access.lease.install(policy, readAt: .never)
   }
 }

@@ -156,8 +156,8 @@ package final class Clients {
   /// Takes over a connection from another lane.
   func take(_ moved: MovedConnection) {
     let connection = connections.add(moved)
-    if case .session(let state) = moved.content { sql.adopt(state, connection) }
-    guard trust.context.map(connection.transport.adopt) ?? true else { return connections.end(connection) }
+    if case .session(let state) = moved.content { sql.install(state, connection) }
+    guard trust.context.map(connection.transport.install) ?? true else { return connections.end(connection) }
     switch moved.content {
     case .peer(let hello): arrivals.greet(hello, connection)
     case .session: counters.movedSQLConnections += 1

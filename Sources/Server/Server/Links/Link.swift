@@ -322,8 +322,8 @@ final class Link {
   }
 
   /// Reconnects if the peer's certificate came from a CA that a reloaded context no longer trusts.
-  func adopt(_ context: TLSContext, _ now: Instant) {
-    if current?.adopt(context) == false { fail("the CA of the peer's certificate is no longer trusted", now) }
+  func install(_ context: TLSContext, _ now: Instant) {
+    if current?.install(context) == false { fail("the CA of the peer's certificate is no longer trusted", now) }
   }
 
   /// Shuts the connection down gracefully.

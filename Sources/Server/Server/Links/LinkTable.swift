@@ -73,9 +73,9 @@ final class LinkTable {
   func finish() { for link in all { link.finish() } }
 
   /// Switches to reloaded certificates.
-  func adopt(_ context: TLSContext, _ now: Instant) {
+  func install(_ context: TLSContext, _ now: Instant) {
     settings.context = context
-    for link in all { link.adopt(context, now) }
+    for link in all { link.install(context, now) }
   }
 
   // MARK: - Node directory

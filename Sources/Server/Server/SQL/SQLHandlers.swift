@@ -10,7 +10,7 @@ package protocol SQLHandlers: AnyObject {
   /// Takes over a connection whose first bytes belong to PostgreSQL's protocol.
   func open(_ connection: Connection)
   /// Continues a session that has arrived from another lane.
-  func adopt(_ client: any PostgreSQLClient, _ connection: Connection)
+  func install(_ client: any PostgreSQLClient, _ connection: Connection)
   /// Handles the bytes that have arrived on a connection.
   func receive(_ connection: Connection)
   /// Lets the session continue once its output has been sent. Call it after each flush.

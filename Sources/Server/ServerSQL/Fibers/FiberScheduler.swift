@@ -36,7 +36,7 @@ final class FiberScheduler {
   }
 
   /// Makes a fiber of another lane ready to run in this one.
-  func adopt(_ fiber: ScheduledFiber) {
+  func install(_ fiber: ScheduledFiber) {
     arrivalCount += 1
     fiber.arrive(in: queue)
   }

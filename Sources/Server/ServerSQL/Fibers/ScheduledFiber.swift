@@ -172,7 +172,7 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   func waitForNextTurn() { wait(until: queue.work.now) }
 
   /// Suspends until another lane calls `arrive`. Nothing can wake the fiber meanwhile.
-  func waitForAdoption() {
+  func waitForInstallation() {
     precondition(!isOnWorker, "a fiber waits on its lane")
     suspend(.waits)
   }

@@ -6,7 +6,7 @@ import FSServer
 /// (Docs/Decisions/0121 and 0186).
 ///
 ///     this lane       a round proposes the move ─► the session is between transactions, and calls `depart` ─► its fiber waits
-///     next lane       `PostgreSQLHandler.adopt` ─► the fiber continues
+///     next lane       `PostgreSQLHandler.install` ─► the fiber continues
 ///     storage lane    `SQLSessions.admit`, unless it is the same lane ─► the session uses this lane's node and engine
 ///
 /// The session's state is on its fiber, so none of it is copied. A proposal lasts until the next round.

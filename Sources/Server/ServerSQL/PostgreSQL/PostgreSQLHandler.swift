@@ -370,14 +370,14 @@ final class PostgreSQLHandler {
   }
 
   /// Continues a session that `SessionMover` has sent from another lane.
-  func adopt(_ state: PostgreSQLConnection, _ connection: Connection) {
+  func install(_ state: PostgreSQLConnection, _ connection: Connection) {
     guard let fiber = state.fiber else { preconditionFailure("only a connection with a session moves") }
     connection.postgreSQL = state
     connection.isOpened = true
     connection.isAuthenticated = true
     connection.isAdmitted = true
     state.hasMoved = true
-    sql.adopt(fiber) { [unowned self] in deliver($0, state, connection) }
+    sql.install(fiber) { [unowned self] in deliver($0, state, connection) }
     // The session has missed what the lanes announced while it was on its way.
     checkCredentials(state, connection)
     if availability.isDraining { fiber.stopAfterTransaction(.nodeStops) }

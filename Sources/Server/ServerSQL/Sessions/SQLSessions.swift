@@ -194,7 +194,7 @@ final class SQLSessions: SessionRunner {
   }
 
   /// Continues a session that another lane has released. It keeps its pid and its cancel key.
-  func adopt(_ fiber: SessionFiber, deliver: @escaping (SessionFiber.Message) -> Void) {
+  func install(_ fiber: SessionFiber, deliver: @escaping (SessionFiber.Message) -> Void) {
     fiber.arrive(at: makeSeat(), notifyClient: deliver)
     add(fiber, .connection)
   }
@@ -314,7 +314,7 @@ final class SQLSessions: SessionRunner {
   }
 
   func workersCompleted(_ result: Int32, at now: Instant) { scheduler.complete(result, at: now) }
-  func receive(_ fiber: any VisitingFiber) { scheduler.adopt(unsafeDowncast(fiber, to: ScheduledFiber.self)) }
+  func receive(_ fiber: any VisitingFiber) { scheduler.install(unsafeDowncast(fiber, to: ScheduledFiber.self)) }
   func releaseUnused(at now: Instant) { scheduler.releaseUnused(at: now) }
   func stopWorkers() { scheduler.stop() }
 

@@ -258,7 +258,7 @@ final class SessionFiber: @unchecked Sendable {
     self.home = home
     storage = home
     self.notifyClient = notifyClient
-    home.sessions.scheduler.adopt(fiber)
+    home.sessions.scheduler.install(fiber)
   }
 
   /// Makes the session end. Unless the client is gone, it can still send its last messages.
@@ -520,7 +520,7 @@ extension SessionFiber: WireStream {
     returnToLane()
     return CriticalSection.run {
       guard var move = proposal.take(), !isTerminated, leaveStorageLane() else { return nil }
-      if leaveHome(by: &move) { fiber.waitForAdoption() }
+      if leaveHome(by: &move) { fiber.waitForInstallation() }
       if move.storageLane != home.lane { becomeGuest(of: move.storageLane) }
       return storage.sessions.engine
     }

@@ -150,7 +150,7 @@ final class SQLConnection {
     engine = clients.engine(of: next)
     clients.world.trace.log(clients.world.now, "the session continues as \(id.rawValue) on \(machine.id)")
     clients.world.counters.count(.sessionChangedLane)
-    session.adopt(engine)
+    session.install(engine)
     leaveLane()
   }
 

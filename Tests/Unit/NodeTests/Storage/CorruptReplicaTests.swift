@@ -176,10 +176,10 @@ import struct Foundation.Data
     }
     let first = try leaf(from: [0])
     let second = try leaf(from: try #require(first.end))
-    try RangeAdoption(from: [0], rows: [], before: second.end).apply(on: node.rows.machine, node.lane.store)
+    try RangeInstallation(from: [0], rows: [], before: second.end).apply(on: node.rows.machine, node.lane.store)
     #expect((1..<before.rows).contains(node.rows.totals.rows))
     let rows = try #require(first.rows) + #require(second.rows)
-    try RangeAdoption(from: [0], rows: rows, before: second.end).apply(on: node.rows.machine, node.lane.store)
+    try RangeInstallation(from: [0], rows: rows, before: second.end).apply(on: node.rows.machine, node.lane.store)
     #expect(node.rows.totals == before)
   }
 
