@@ -2,7 +2,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// The direct locks and writes of a session (Docs/Decisions/0091). Each call declines unless it can succeed at once, so only
+/// The direct locks and writes of a session (Docs/Internals/Locks.md). Each call declines unless it can succeed at once, so only
 /// requests wait or report errors.
 package protocol LocalWrites: AnyObject {
   /// Like `SessionCall.beginWithoutSnapshot`. Declines with nil.
@@ -14,11 +14,11 @@ package protocol LocalWrites: AnyObject {
   /// Like `lock`, if the key has this row. Returns false to decline.
   func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?, in slot: SessionRequest.Slot) -> Bool
 
-  /// Treats new rows as locked and free without a request, and lets the commit take their locks (Docs/Decisions/0215). Returns false
+  /// Treats new rows as locked and free without a request, and lets the commit take their locks (Docs/Internals/Locks.md). Returns false
   /// to decline.
   func deferLocks(on rows: NewRows, in slot: SessionRequest.Slot) -> Bool
 
-  /// Whether the lane has a copy of a table, and a valid lease on it (Docs/Decisions/0207).
+  /// Whether the lane has a copy of a table, and a valid lease on it (Docs/Internals/Leases.md).
   func isCached(_ table: TableID) -> Bool
 
   /// Takes the place of KEY SHARE locks on some rows of one table, at least one, and on its descriptor, which must be the latest.

@@ -1,7 +1,7 @@
 /// What has to precede a call of a volatile built-in function. A function that neither list names gets both precautions.
 enum VolatileFunctions {
   /// The functions that may run while a routine's locks are pending. Any other one may observe time or other sessions, or have
-  /// an effect that a rollback does not undo (Docs/Decisions/0195).
+  /// an effect that a rollback does not undo (Docs/Internals/Locks.md).
   private static let passPendingLocks = [
     "nextval", "currval", "lastval", "random", "gen_random_uuid", "uuid_generate_v4", "uuidv4", "pg_notify",
   ]

@@ -1,4 +1,4 @@
-"""Transactions that keep their locks through changes of leader, and the errors of those that do not (Docs/Decisions/0197)."""
+"""Transactions that keep their locks through changes of leader, and the errors of those that do not (Docs/Internals/Locks.md)."""
 
 import collections
 import concurrent.futures

@@ -1,4 +1,4 @@
-"""Commits across shards that take one replication round (Docs/Decisions/0208)."""
+"""Commits across shards that take one replication round (Docs/Internals/Commits.md)."""
 
 import concurrent.futures
 import threading

@@ -1,4 +1,4 @@
-"""Small tables that lanes cache (Docs/Decisions/0207).
+"""Small tables that lanes cache (Docs/Internals/Leases.md).
 
 n1 leads the catalog's shard, which has `products`. The sessions run on n2, which leads the group `shop`.
 """

@@ -1,4 +1,4 @@
-"""Inserts that send no lock request to another node's shard (Docs/Decisions/0215).
+"""Inserts that send no lock request to another node's shard (Docs/Internals/Locks.md).
 
 n2 leads the group `shop`, and the sessions under test run on n3.
 """

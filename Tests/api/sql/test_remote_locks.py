@@ -1,4 +1,4 @@
-"""Locks that a session takes on another node (Docs/Decisions/0195). n1 leads the database, so its own sessions are the reference."""
+"""Locks that a session takes on another node (Docs/Internals/Locks.md). n1 leads the database, so its own sessions are the reference."""
 
 import concurrent.futures
 import itertools

@@ -1,4 +1,4 @@
-// A small table that rarely changes is copied to the lanes whose transactions use it from other shards (Docs/Decisions/0207).
+// A small table that rarely changes is copied to the lanes whose transactions use it from other shards (Docs/Internals/Leases.md).
 //
 //     holder                       leader of the table's shard                         writer
 //       │── lease? ───────────────────►│  watches the table                               │

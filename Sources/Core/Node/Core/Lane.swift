@@ -80,7 +80,7 @@ final class Lane {
   /// Whether this lane leads the system shard, and has applied the changes of all earlier leaders.
   var leadsCatalog: Bool { system.isLeader && system.appliedTerm == system.raft.term && !system.lacksState }
 
-  /// Whether commits across shards should take less CPU time at the price of a second round (Docs/Decisions/0214).
+  /// Whether commits across shards should take less CPU time at the price of a second round (Docs/Internals/Commits.md).
   var economizesOnCommits: Bool {
     let load = settings.transactions.lastAgentLoad
     return utilizationPercent >= load.utilizationPercent && hooks.transactionCount >= load.transactions

@@ -1,5 +1,5 @@
 // Row locks exist only in the leader's memory, but each coordinator knows the locks of its transactions. After a change of leader it
-// *reclaims* them, as the clients of an NFS server do after its restart (Docs/Decisions/0197).
+// *reclaims* them, as the clients of an NFS server do after its restart (Docs/Internals/Locks.md).
 //
 //     coordinator                              new leader
 //          │◄─ reclaim your locks (term 8) ────────│   holds back lock requests and writes, and applies the log of term 7

@@ -4,7 +4,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Serves the direct locks and writes of sessions (Docs/Decisions/0091).
+/// Serves the direct locks and writes of sessions (Docs/Internals/Locks.md).
 ///
 /// A lock request is granted, waits for earlier writes, reads the row and may then find an intent or a conflict. A direct lock
 /// checks all of that first and is granted last. Nothing happens in between, so the result is the same, and a call that declines

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSTables
 
 /// Consecutive calls of a session that lock rows or read their latest versions, as one list of locks. It takes one round trip unless it
-/// has to wait (Docs/Decisions/0092 and 0195).
+/// has to wait (Docs/Internals/Locks.md).
 ///
 /// Each shard grants the locks in the order of the calls, and then reads all its rows. The results are those of separate calls, except
 /// that the locks after an `expect` that fails may already have been taken.

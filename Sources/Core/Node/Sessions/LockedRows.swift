@@ -5,7 +5,7 @@ import FSSchema
 import FSTables
 
 /// The contents of the rows that a session's transaction has last locked by requests. An UPDATE after SELECT FOR UPDATE thus needs no
-/// second round trip (Docs/Decisions/0195).
+/// second round trip (Docs/Internals/Locks.md).
 ///
 /// Nothing has to invalidate a row. It is used only while the `WriteBuffer` shows a lock on the same version that excludes all writers.
 /// If the shard has lost that lock, the commit fails, as it does for a row that has been written.

@@ -4,7 +4,7 @@ import FSSchema
 import FSTables
 
 /// Raises the schema epoch in each shard of a table, for a transaction that has locked the table's schema key against writers
-/// (Docs/Decisions/0092).
+/// (Docs/Internals/Locks.md).
 ///
 /// The shards are visited in key order, so the first one always has the highest epoch. Nothing has to be undone if the transaction
 /// fails, because later writers get the new epoch from the first shard.

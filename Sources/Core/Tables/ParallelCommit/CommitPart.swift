@@ -2,7 +2,7 @@ import FSEncoding
 import FSPrimitives
 import FSSchema
 
-/// What makes a prepare one *part* of a parallel commit (Docs/Decisions/0208).
+/// What makes a prepare one *part* of a parallel commit (Docs/Internals/Commits.md).
 ///
 /// The transaction is committed once all its parts are prepared, at the largest of their timestamps. Nothing is validated afterwards, so
 /// a part also protects what the transaction has only locked.

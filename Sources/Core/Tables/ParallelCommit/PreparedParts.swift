@@ -1,7 +1,7 @@
 import FSEncoding
 import FSPrimitives
 
-/// The parts for which the `commit` of a last agent also decides (Docs/Decisions/0214).
+/// The parts for which the `commit` of a last agent also decides (Docs/Internals/Commits.md).
 ///
 ///     tag 1 | keys | timestamp 8          before the action's tag
 package struct PreparedParts: Equatable, Sendable {

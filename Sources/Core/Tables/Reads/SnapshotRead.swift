@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSStore
 
-/// Asks a shard's leader for a local snapshot, together with the statement's first read at it (Docs/Decisions/0090).
+/// Asks a shard's leader for a local snapshot, together with the statement's first read at it (Docs/Internals/Leases.md).
 package struct SnapshotRead: Equatable, Sendable {
   package enum Target: Equatable, Sendable {
     case nothing

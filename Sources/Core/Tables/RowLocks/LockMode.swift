@@ -1,6 +1,6 @@
 import FSEncoding
 
-/// The mode of a lock on a key. The modes and their conflicts are those of PostgreSQL (Docs/Decisions/0114).
+/// The mode of a lock on a key. The modes and their conflicts are those of PostgreSQL (Docs/Internals/Locks.md).
 ///
 /// A table is locked through a key too. The four modes of rows conflict exactly like four of the eight modes of tables, so one type
 /// serves both:

@@ -1,7 +1,7 @@
 import FSEncoding
 import FSPrimitives
 
-/// Says which leader has granted a transaction's locks in one shard, and for which span (Docs/Decisions/0197).
+/// Says which leader has granted a transaction's locks in one shard, and for which span (Docs/Internals/Locks.md).
 package struct LockTerm: Hashable, Sendable {
   package var term: Term
   /// The shard's `ShardSpan.epoch` when the leader granted the first of them.

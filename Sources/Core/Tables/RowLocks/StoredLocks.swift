@@ -2,7 +2,7 @@ import FSPrimitives
 import FSSchema
 import FSStore
 
-/// Writes the row locks that a transaction has moved from the leader's memory into the shard (Docs/Decisions/0114).
+/// Writes the row locks that a transaction has moved from the leader's memory into the shard (Docs/Internals/Locks.md).
 /// TransactionEntries.swift has their layout.
 ///
 /// A row has one entry for each holder. The entries count among the intents of the holder's `Participant`, so they are removed when

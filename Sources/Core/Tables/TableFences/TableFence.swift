@@ -22,7 +22,7 @@ package struct TableFence: Equatable, Sendable {
   /// The timestamp of the last command that was to raise it, even if it was high enough already.
   var raisedAt = Timestamp.zero
   /// The *mark* of a table that lanes may cache, which is the timestamp of the command that has set it. While it is set, the leader
-  /// holds all writers back (Docs/Decisions/0207).
+  /// holds all writers back (Docs/Internals/Leases.md).
   var cachedAt: Timestamp?
 
   /// Returns the fence after the command with the timestamp `version`, or nil if a later raise has overtaken the change.

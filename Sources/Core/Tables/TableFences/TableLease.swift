@@ -1,7 +1,7 @@
 import FSEncoding
 import FSPrimitives
 
-/// A leader's promise that a table will not change for a while (Docs/Decisions/0207).
+/// A leader's promise that a table will not change for a while (Docs/Internals/Leases.md).
 ///
 ///     shard | span epoch 8 | cached at 8 | floor 8
 package struct TableLease: Hashable, Sendable {

@@ -2,7 +2,7 @@ import FSEncoding
 import FSPrimitives
 import FSSchema
 
-/// Limits a commit in one phase that relies on a lease (Docs/Decisions/0207).
+/// Limits a commit in one phase that relies on a lease (Docs/Internals/Commits.md).
 ///
 /// A commit can be delayed for any time after its coordinator has checked the lease, and applying it cannot read a clock. The limit is
 /// therefore a timestamp:

@@ -8,7 +8,7 @@ import FSStore
 /// Each row is looked up once, both to confirm that it is the version that the transaction saw and to stage its
 /// replacement. A conflict discards what has been staged. The transaction's record makes a repeated command harmless.
 ///
-/// The command of a *last agent* also decides for other shards, which have prepared their parts (Docs/Decisions/0214). It leaves the
+/// The command of a *last agent* also decides for other shards, which have prepared their parts (Docs/Internals/Commits.md). It leaves the
 /// `Participant` that a decision in two phases leaves once its own intents are resolved, so the transaction is completed in the same way.
 struct OnePhaseCommit {
   let area: StagingArea

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSStore
 
-/// A shard's fencing token for the writers of its table (Docs/Decisions/0092).
+/// A shard's fencing token for the writers of its table (Docs/Internals/Locks.md).
 ///
 /// Writers and schema changes lock a table by its *schema key*, which is the prefix of its rows and so belongs to its first shard.
 /// No row is stored there. A transaction that locks or checks that key sees the shard's epoch instead: as the row's version, and

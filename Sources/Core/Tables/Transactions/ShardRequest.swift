@@ -77,7 +77,7 @@ package struct ShardRequest: Equatable, Sendable {
   package var action: Action
   /// The generations of writes that were rolled back to a savepoint after they had become intents.
   package var discarded: [Range<UInt32>]
-  /// Set for the `commit` of a last agent (Docs/Decisions/0214): the other shards have prepared these parts.
+  /// Set for the `commit` of a last agent (Docs/Internals/Commits.md): the other shards have prepared these parts.
   package var preparedParts: PreparedParts?
   /// The number of intents that the command may resolve. The leader lowers it when disk space is short.
   package var intentsMax = TransactionLimits.resolvedIntentsMax
@@ -224,7 +224,7 @@ package struct LockRequest: Equatable, Sendable {
     }
   }
 
-  /// How a request waits for the holders of conflicting locks. (Docs/Decisions/0115).
+  /// How a request waits for the holders of conflicting locks. (Docs/Internals/Locks.md).
   package enum Queueing: Equatable, Sendable {
     case untilGranted
     /// It leaves a row's queue after this time, and the row is then a conflict.

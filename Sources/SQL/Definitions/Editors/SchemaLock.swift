@@ -1,7 +1,7 @@
 import FSSQLSyntax
 import FSTables
 
-/// How a schema change locks the relations that it changes (Docs/Decisions/0115).
+/// How a schema change locks the relations that it changes (Docs/Internals/Locks.md).
 enum SchemaLock {
   /// ACCESS EXCLUSIVE.
   case exclusive

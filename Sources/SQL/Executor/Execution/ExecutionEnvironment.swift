@@ -57,7 +57,7 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch
   /// Whether the transaction can continue after the statement's writes have been rolled back.
   var hasSavepoints: Bool { get }
-  /// Whether the statement is an INSERT in a routine that need not wait for its locks (Docs/Decisions/0195).
+  /// Whether the statement is an INSERT in a routine that need not wait for its locks (Docs/Internals/Locks.md).
   var locksLater: Bool { get }
   /// Like `StorageTransaction.lockLater`. It adds the statement's context to the errors.
   func lockLater(_ locks: [PendingLock], as purpose: PendingLock.Purpose) throws -> Bool

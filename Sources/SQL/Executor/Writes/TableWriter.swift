@@ -269,7 +269,7 @@ package final class TableWriter {
     try writes.lock(keys, areNew: true) { context.environment.prefetch(for: changes, of: primary.table) }
   }
 
-  /// Leaves the locks of new rows to the commit if no other transaction can create their keys (Docs/Decisions/0215). The key of an
+  /// Leaves the locks of new rows to the commit if no other transaction can create their keys (Docs/Internals/Locks.md). The key of an
   /// entry that is not unique includes that of its row.
   @inline(never) private func lockOrDefer(for changes: [Change], _ writes: WriteSet) throws {
     let environment = context.environment

@@ -191,7 +191,7 @@ package final class Reference {
       hint: "Run the transaction again.")
   }
 
-  /// Like `checkParents`, if the lane's copy of the referenced table has all the values (Docs/Decisions/0207). It needs no lock, not even on
+  /// Like `checkParents`, if the lane's copy of the referenced table has all the values (Docs/Internals/Leases.md). It needs no lock, not even on
   /// that table's descriptor. Returns false to decline. Requires `mayUseCopy`.
   @inline(never) func checkCachedParents(of list: [[Datum]]) throws -> Bool {
     let transaction = session.transaction

@@ -127,7 +127,7 @@ package final class NestedStatements {
     }
   }
 
-  /// Whether a statement may leave its locks pending (Docs/Decisions/0195).
+  /// Whether a statement may leave its locks pending (Docs/Internals/Locks.md).
   ///
   /// Inside a block with exception handlers it must not. A rollback keeps the variables, so the handler would see the assignments that
   /// follow the statement that has failed.

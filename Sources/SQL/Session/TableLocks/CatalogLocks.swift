@@ -6,7 +6,7 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Locks rows of a catalog for a schema change or `LOCK TABLE` (Docs/Decisions/0092 and 0115).
+/// Locks rows of a catalog for a schema change or `LOCK TABLE` (Docs/Internals/Locks.md).
 ///
 /// The writers of a table lock either its descriptor or, if the table is detached, its schema key. A lock that is stronger than theirs
 /// is taken on both. A table that was created in another group than the catalog counts as detached.
@@ -19,7 +19,7 @@ import FSTables
 ///    writers that have lost their lock, and makes all sessions read the descriptor again.
 /// 5. If it excludes writers and the table has typed storage, it raises the table's fence, because the node's own writes take no lock.
 /// 6. If it excludes the checks of foreign keys, it locks the schema key of a referenced table in any case. That revokes the table's cached
-///    copies, whose users have not locked the descriptor (Docs/Decisions/0207).
+///    copies, whose users have not locked the descriptor (Docs/Internals/Leases.md).
 ///
 /// Invariant: a transaction that has written a descriptor excludes the table's writers when it commits.
 final class CatalogLocks {

@@ -6,14 +6,14 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// The table locks of statements that read and write rows (Docs/Decisions/0115). A writer's lock, `share`, keeps the table's descriptor
+/// The table locks of statements that read and write rows (Docs/Internals/Locks.md). A writer's lock, `share`, keeps the table's descriptor
 /// from changing. A locker of rows takes `keyShare`, which permits only additions that do not concern it, such as an index.
 ///
 /// A lock is requested as a precondition of the statement, and fails with `StaleCatalog` unless the descriptor is the one that the
 /// plan has used. The keys and the rows are remembered for later transactions, which usually lock the same tables.
 ///
 /// A writer of a table that has left the catalog's shard locks the table's schema key instead, so that it can commit in one phase
-/// (Docs/Decisions/0092). The first transaction takes both locks, which shows that the descriptor belongs to the schema epoch. Later
+/// (Docs/Internals/Locks.md). The first transaction takes both locks, which shows that the descriptor belongs to the schema epoch. Later
 /// ones only expect that epoch, because every change of the descriptor raises it. For a table that was created in another
 /// group, a read of the catalog takes the place of that first lock on the descriptor (Docs/Decisions/0205).
 final class DescriptorLocks {

@@ -4,7 +4,7 @@ import FSSQLStorage
 import FSSQLTypes
 import FSTables
 
-/// Takes table locks so that a long transaction does not make newer writers wait behind the request (Docs/Decisions/0115).
+/// Takes table locks so that a long transaction does not make newer writers wait behind the request (Docs/Internals/Locks.md).
 ///
 /// After one attempt that does not wait at all:
 ///

@@ -22,7 +22,7 @@ package struct PendingLock {
   }
 }
 
-/// The locks that the statements of a routine have not requested yet (Docs/Decisions/0195).
+/// The locks that the statements of a routine have not requested yet (Docs/Internals/Locks.md).
 ///
 /// An INSERT in a trigger would otherwise take a round trip for each row. It continues as if its keys were free and its parents existed.
 /// Its writes wait among the transaction's deferred calls, and all the locks are later taken with one request:

@@ -5,7 +5,7 @@ import FSSchema
 import FSTables
 
 // A statement whose tables are in one shard on another lane gets its local snapshot from that shard's leader. The request also
-// makes the statement's first read, and follows the entries of an index to their rows (Docs/Decisions/0090).
+// makes the statement's first read, and follows the entries of an index to their rows (Docs/Internals/Transactions.md).
 
 extension StorageTransaction {
   /// A longer list of keys is read by a request of its own.

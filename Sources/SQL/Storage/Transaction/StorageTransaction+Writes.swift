@@ -7,7 +7,7 @@ import FSSchema
 import FSTables
 
 // Each lock and each write first tries a direct call. If that is declined, a lock sends a request, and a write waits for the next
-// one (Docs/Decisions/0091).
+// one (Docs/Internals/Locks.md).
 
 extension Prefetch {
   fileprivate var calls: [SessionCall] {

@@ -2,7 +2,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// What a transaction relies on without holding row locks (Docs/Decisions/0207). Few transactions have one.
+/// What a transaction relies on without holding row locks (Docs/Internals/Commits.md). Few transactions have one.
 final class LeasedState {
   /// The lease under which a session holds its advisory locks.
   struct AdvisoryLease {

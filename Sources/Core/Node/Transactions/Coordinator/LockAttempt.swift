@@ -2,7 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSTables
 
-/// An attempt to take the locks of several shards in one round trip (Docs/Decisions/0195).
+/// An attempt to take the locks of several shards in one round trip (Docs/Internals/Locks.md).
 ///
 /// Statements do not deadlock because each waits only while it holds nothing that comes later in its order. An attempt keeps that rule:
 /// none of its requests waits, and the caller releases everything after the first slice that has not been granted whole.

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Moves the locks of a large transaction from memory into their shards (Docs/Decisions/0114).
+/// Moves the locks of a large transaction from memory into their shards (Docs/Internals/Locks.md).
 ///
 /// A stored lock replaces both the grant at the leader and the entry in the write buffer, as an intent does. The commit need not check
 /// it: the shard is now a participant, and keeps the lock until the anchor has decided.

@@ -2,7 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSTables
 
-/// Supplies timestamps that identify read committed transactions, without waiting for the oracle (Docs/Decisions/0091).
+/// Supplies timestamps that identify read committed transactions, without waiting for the oracle (Docs/Internals/Locks.md).
 ///
 /// The node that runs the oracle takes each one from it directly. Every other node fetches a block in advance, and the next block
 /// before this one is used up or too old.

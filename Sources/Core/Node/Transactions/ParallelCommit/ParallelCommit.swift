@@ -1,4 +1,4 @@
-// A commit across shards in one replication round, after CockroachDB's parallel commits (Docs/Decisions/0208).
+// A commit across shards in one replication round, after CockroachDB's parallel commits (Docs/Internals/Commits.md).
 //
 // The coordinator sends one prepare, a *part*, to each shard. The anchor's part lists the others.
 //
@@ -11,7 +11,7 @@
 //
 // The decision only writes down what is already true. If the coordinator fails before it, `CommitRecovery` reaches the same one.
 //
-// A busy lane saves the anchor's intents and the decision, and waits for a second round instead (Docs/Decisions/0214). The anchor gets no
+// A busy lane saves the anchor's intents and the decision, and waits for a second round instead (Docs/Internals/Commits.md). The anchor gets no
 // part. As the *last agent*, it commits in one phase once the others are prepared. Until then, anyone may abort the transaction there.
 //
 //          │── part 1 ─────────────┼──────────────────────►│

@@ -8,7 +8,7 @@ import FSTables
 final class ParallelCommitPlan {
   /// In the order of their numbers. The first is the anchor's, unless that is a last agent.
   let parts: [WriteRequest]
-  /// The anchor's command, if it commits in one phase after the parts are prepared (Docs/Decisions/0214). It still lacks their timestamp.
+  /// The anchor's command, if it commits in one phase after the parts are prepared (Docs/Internals/Commits.md). It still lacks their timestamp.
   let lastAgentCommit: ShardRequest?
 
   /// What the transaction has in one shard, in key order.

@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSTables
 
-/// The commits that all participants have recorded, and that their anchors will forget with one command each (Docs/Decisions/0214).
+/// The commits that all participants have recorded, and that their anchors will forget with one command each (Docs/Internals/Commits.md).
 ///
 /// Nothing here has to be durable. The next leader finds the same transactions in the shard, and notifies their participants again.
 struct ForgetBatches {

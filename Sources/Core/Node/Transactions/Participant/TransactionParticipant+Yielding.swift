@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-// The waits that end without a lock, or let others pass (Docs/Decisions/0115). They are rare,
+// The waits that end without a lock, or let others pass (Docs/Internals/Locks.md). They are rare,
 // so they use timers and add nothing to the release of a lock.
 extension TransactionParticipant {
   private static var pollPauseMax: Nanoseconds { .milliseconds(50) }
