@@ -16,12 +16,7 @@ package struct Definitions: DefinitionCommands {
   }
 
   private func run(_ definition: Syntax.Definition, with editor: SchemaEditor) throws -> CommandTag {
-    try EditValidator(editor.transaction).validating(definition.onlyDrops ? .warning : .error) {
-      let tag = try editor.run(definition)
-      let isDrop = if case .drop = definition { true } else { false }
-      try ExpiryEditor(editor).finishStatement(announces: isDrop)
-      return tag
-    }
+    try editor.changingCatalog(onProblem: definition.onlyDrops ? .warning : .error) { try editor.run(definition) }
   }
 
   package func ignoresConcurrency(of definition: Syntax.Definition, _ session: SessionState) throws -> Bool {
@@ -34,11 +29,7 @@ package struct Definitions: DefinitionCommands {
 
   package func run(_ change: Syntax.AccessChange, _ session: SessionState) throws {
     let isDrop = if case .dropOwned = change { true } else { false }
-    try EditValidator(session.transaction).validating(isDrop ? .warning : .error) {
-      try change.run(session)
-      // DROP OWNED can take an index with it, and REASSIGN OWNED can pause expiry.
-      try ExpiryEditor(SchemaEditor(session)).finishStatement(announces: true)
-    }
+    try SchemaEditor(session).changingCatalog(onProblem: isDrop ? .warning : .error) { try change.run(session) }
   }
 
   package func analyze(_ targets: [Syntax.MaintenanceTarget], _ session: SessionState) throws {
@@ -50,7 +41,8 @@ package struct Definitions: DefinitionCommands {
   }
 
   package func discardTemporaryObjects(_ session: SessionState) throws {
-    try TemporaryEditor(SchemaEditor(session)).discard()
+    let editor = SchemaEditor(session)
+    try editor.changingCatalog(onProblem: .warning) { try TemporaryEditor(editor).discard() }
   }
 
   package func runAndRefresh(_ definition: Syntax.Definition, _ session: SessionState) throws {

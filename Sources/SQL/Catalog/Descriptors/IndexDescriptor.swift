@@ -123,11 +123,13 @@ package struct IndexDescriptor: Codable, Sendable {
     get { fields.value.isNewerThanSnapshot == true }
     set { fields.value.isNewerThanSnapshot = newValue ? true : nil }
   }
-  /// True if FileStore has created the index in order to find expired rows.
-  package var wasAddedForExpiry: Bool {
+  /// True if FileStore has created the index by itself, in order to find expired rows.
+  package var wasAddedAutomatically: Bool {
     get { fields.value.wasAddedForExpiry == true }
     set { fields.value.wasAddedForExpiry = newValue ? true : nil }
   }
+  /// Whether the index is dropped when FileStore no longer needs it, or when a user's index takes its name.
+  package var isAutomatic: Bool { wasAddedAutomatically && inheritedFrom == nil }
   /// For an index of a partition: the parent's index to which it is attached.
   package var inheritedFrom: OID? {
     get { fields.value.inheritedFrom }

@@ -28,7 +28,4 @@ extension IndexDescriptor {
     return isValid && method == .btree && predicate == nil && first.id == column && !first.isDescending
       && !first.nullsFirst
   }
-
-  /// Whether the index exists only because rows expire, and so is dropped when they no longer need it.
-  package var isOnlyForExpiry: Bool { wasAddedForExpiry && inheritedFrom == nil }
 }

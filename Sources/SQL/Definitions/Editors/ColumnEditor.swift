@@ -292,7 +292,6 @@ struct ColumnEditor {
     table.columns[position].generation = stored
     try fillGeneratedColumns(at: [position], of: &table)
     try editor.save(.table(table))
-    try ConstraintEditor(editor).recheckForeignKeys(on: table.columns[position].id, of: table.oid, validates: true)
   }
 
   func identitySequence(of column: ColumnDescriptor) -> Relation? {

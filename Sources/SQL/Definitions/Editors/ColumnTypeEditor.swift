@@ -77,7 +77,6 @@ struct ColumnTypeEditor {
       where keepsRows && index.expressions.contains(where: { $0.columns.contains(column.id) }) {
         try IndexEditor(editor).rebuild(index.oid, of: oid)
       }
-      try ConstraintEditor(editor).recheckForeignKeys(on: column.id, of: oid, validates: !keepsRows)
     }
   }
 
@@ -91,7 +90,7 @@ struct ColumnTypeEditor {
         // `setTypes` converts these.
         continue
       case .foreignKey, .parameter:
-        // These are checked against the new type.
+        // A `CatalogReaction` checks these against the new type.
         continue
       case .statistics:
         let expressions = catalog.addOn(dependent.object)?.statistics?.expressions ?? []

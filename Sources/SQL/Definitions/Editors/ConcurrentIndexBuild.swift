@@ -80,9 +80,8 @@ struct ConcurrentIndexBuild {
 
   private func change<Result>(removesStorage: Bool = false, _ body: (SchemaEditor) throws -> Result) throws -> Result {
     try session.inOwnTransaction(on: database) {
-      try EditValidator(session.transaction).validating(.error) {
-        try body(SchemaEditor(session).locking(.besideWriters(removesStorage: removesStorage)))
-      }
+      let editor = SchemaEditor(session).locking(.besideWriters(removesStorage: removesStorage))
+      return try editor.changingCatalog { try body(editor) }
     }
   }
 

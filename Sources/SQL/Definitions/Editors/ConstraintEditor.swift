@@ -42,9 +42,7 @@ struct ConstraintEditor {
     case .primaryKey(let syntax): try addPrimaryKey(syntax, to: &table, isEmpty: isEmpty, at: constraint.location)
     case .foreignKey(let syntax):
       let key = try addForeignKey(constraint.name, syntax, to: oid, isValidated: isValidated)
-      if isValidated, !isEmpty, !table.isPartitioned {
-        try editor.rebuilder.validate(key, of: editor.lockTable(oid))
-      }
+      if isValidated, !isEmpty, !table.isPartitioned { try validate(key, of: oid) }
       return
     }
     try editor.save(.table(table))
@@ -194,9 +192,8 @@ struct ConstraintEditor {
       columns: columns,
       parent: parent.oid, parentColumns: parentColumns, parentIndex: index.oid, options: options,
       isValidated: isValidated)
-    try checkTypes(of: key, child, parent)
+    try key.checkTypes(from: child, to: parent)
     try editor.updateTable(oid) { $0.foreignKeys.append(key) }
-    try updateReferences(from: oid, to: parent.oid)
     return key
   }
 
@@ -214,77 +211,15 @@ struct ConstraintEditor {
     return positions
   }
 
-  /// Updates a table's `referencedBy` after the keys of another table have changed. Its writers, and those of its partitions, notice.
-  func updateReferences(from oid: OID, to parent: OID) throws {
-    let refers = try editor.lockTable(oid).foreignKeys.contains { $0.parent == parent && $0.inheritedFrom == nil }
+  /// Checks the rows of a locked table against a foreign key, which the writers of the referenced table may not obey yet. Throws 23503.
+  func validate(_ key: ForeignKeyDescriptor, of oid: OID) throws {
     let parentEditor = editor.locking(.againstWriters)
-    try parentEditor.updateTable(parent) { table in
-      if !refers { table.referencedBy.removeAll { $0 == oid } }
-      if refers, !table.referencedBy.contains(oid) { table.referencedBy.append(oid) }
-      table.revision &+= 1
-    }
-    guard editor.names.catalog.table(parent)?.isPartitioned == true else { return try editor.refreshNames() }
-    try parentEditor.hierarchy.invalidateWriters(below: parent)
+    _ = try parentEditor.lockTable(key.parent)
+    try parentEditor.hierarchy.lockPartitions(below: key.parent)
+    try editor.rebuilder.validate(key, of: editor.lockTable(oid))
   }
 
-  /// Both sides must have the same representation, so that a value of one can be looked up in the other's index.
-  private func checkTypes(of key: ForeignKeyDescriptor, _ child: TableDescriptor, _ parent: TableDescriptor) throws {
-    for (own, other) in zip(key.columns.map(child.column), key.parentColumns.map(parent.column)) {
-      let from = own.type
-      let to = other.type
-      guard
-        from.element != nil || !Cast.preservesValues(from: from, to: to) && !Cast.preservesValues(from: to, to: from)
-      else { continue }
-      throw SQLError(
-        Cast.isAllowed(from: from, to: to, in: .implicit) ? .featureNotSupported : .datatypeMismatch,
-        "foreign key constraint \"\(key.name)\" cannot be implemented",
-        detail:
-          "Key columns \"\(own.name)\" and \"\(other.name)\" are of incompatible types: \(from.displayName) and \(to.displayName)."
-      )
-    }
-  }
-
-  /// Checks the foreign keys that use a column on either side, after its type has changed.
-  func recheckForeignKeys(on column: UInt16, of oid: OID, validates: Bool) throws {
-    let table = try editor.lockTable(oid)
-    let own = table.foreignKeys.filter { $0.columns.contains(column) && $0.inheritedFrom == nil }.map {
-      (child: table, key: $0)
-    }
-    for (child, key) in own
-      + editor.names.catalog.references(to: table).filter({ $0.key.parentColumns.contains(column) })
-    {
-      let child = try editor.lockTable(child.oid)
-      try editor.hierarchy.lockPartitions(below: child.oid)
-      try checkTypes(of: key, child, editor.lockTable(key.parent))
-      if validates, key.isValidated { try editor.rebuilder.validate(key, of: child) }
-    }
-  }
-
-  /// Checks the foreign keys from and to a partition's ancestors, after a column has got new values in that partition alone.
-  func recheckForeignKeysOfAncestors(on name: String, of oid: OID) throws {
-    let partition = try editor.lockTable(oid)
-    for key in partition.foreignKeys where key.inheritedFrom != nil {
-      guard key.columns.contains(where: { partition.column($0).name == name }) else { continue }
-      try excludeWriters(below: key.parent)
-      try editor.rebuilder.validate(key, of: partition)
-    }
-    for ancestor in editor.names.catalog.stored.ancestors(of: partition) {
-      for (child, key) in editor.names.catalog.references(to: ancestor) where key.isValidated {
-        guard key.parentColumns.contains(where: { ancestor.column($0).name == name }) else { continue }
-        try excludeWriters(below: child.oid)
-        let current = try editor.locking(.againstWriters).lockTable(child.oid)
-        guard current.foreignKeys.contains(where: { $0.oid == key.oid }) else { continue }
-        try editor.rebuilder.validate(key, of: current)
-      }
-    }
-  }
-
-  private func excludeWriters(below oid: OID) throws {
-    let locker = editor.locking(.againstWriters)
-    _ = try locker.lockTable(oid)
-    try locker.hierarchy.lockPartitions(below: oid)
-  }
-
+  /// VALIDATE CONSTRAINT.
   func validate(_ name: String, of oid: OID) throws {
     if let key = try editor.lockTable(oid).foreignKeys.first(where: { $0.name == name }) {
       try editor.lock([.object(key.parent)], SessionLock(.keyShare))
@@ -333,5 +268,24 @@ extension IndexDescriptor {
   /// Whether both are keys that are checked at the same time.
   fileprivate func hasTiming(of other: IndexDescriptor) -> Bool {
     isDeclaredUnique && other.isDeclaredUnique && conflicts?.isInitiallyDeferred == other.conflicts?.isInitiallyDeferred
+  }
+}
+
+extension ForeignKeyDescriptor {
+  /// Both sides must have the same representation, so that a value of one can be looked up in the other's index.
+  func checkTypes(from child: TableDescriptor, to parent: TableDescriptor) throws {
+    for (own, other) in zip(columns.map(child.column), parentColumns.map(parent.column)) {
+      let from = own.type
+      let to = other.type
+      guard
+        from.element != nil || !Cast.preservesValues(from: from, to: to) && !Cast.preservesValues(from: to, to: from)
+      else { continue }
+      throw SQLError(
+        Cast.isAllowed(from: from, to: to, in: .implicit) ? .featureNotSupported : .datatypeMismatch,
+        "foreign key constraint \"\(name)\" cannot be implemented",
+        detail:
+          "Key columns \"\(own.name)\" and \"\(other.name)\" are of incompatible types: \(from.displayName) and \(to.displayName)."
+      )
+    }
   }
 }

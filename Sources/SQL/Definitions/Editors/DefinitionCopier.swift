@@ -84,7 +84,7 @@ struct DefinitionCopier {
     if original.constraint != nil { index.constraint = try editor.allocateOID(in: target.oid) }
     index.isValid = true
     index.inheritedFrom = nil
-    index.wasAddedForExpiry = false
+    index.wasAddedAutomatically = false
     index.comment = nil
     index.constraintComment = nil
     StorageHints.set(.clustered, to: nil, in: &index.hints)

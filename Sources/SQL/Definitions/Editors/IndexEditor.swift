@@ -17,7 +17,11 @@ struct IndexEditor {
     index: OID, table: OID
   )? {
     guard var table = try editor.lockIndexableTable(name) else { return nil }
-    if let name = syntax.name, fills, !ifNotExists { try ExpiryEditor(editor).releaseName(name, in: &table) }
+    // A dump has both the parameter that adds an automatic index and the statement that creates it.
+    if fills, !ifNotExists, let automatic = table.indexes.first(where: { $0.isAutomatic && $0.name == syntax.name }) {
+      try IndexEditor(editor.locking(.exclusive)).dropAutomatic(automatic, of: table.oid)
+      table = try editor.lockTable(table.oid)
+    }
     let schema = editor.names.catalog.schema(table.schema)?.name
     if let name = syntax.name,
       try editor.claim(Syntax.Name(schema: schema, name: name), ifNotExists: ifNotExists) == nil
@@ -186,6 +190,14 @@ struct IndexEditor {
     index.storage = try editor.createStorage(for: index, of: table)
     table.indexes.append(index)
     if fills { try editor.rebuilder.fill(index, of: table) }
+  }
+
+  func dropAutomatic(_ index: IndexDescriptor, of oid: OID) throws {
+    try editor.updateTable(oid) { table in
+      guard let position = table.indexes.firstIndex(where: { $0.oid == index.oid }) else { return }
+      try editor.releaseStorage(table.indexes.remove(at: position).storage)
+    }
+    try editor.refresh()
   }
 
   /// Returns the permanent tables that REINDEX of a schema or of the current database rebuilds.

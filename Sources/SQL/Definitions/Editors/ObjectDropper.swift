@@ -138,9 +138,6 @@ struct ObjectDropper {
       try catalog.type(oid)?.definition.map { try editor.objectAccess.dropped(TypeEditor(editor).securable($0)) }
       switch catalog.relation(oid) {
       case .table(let table)?:
-        for key in table.foreignKeys where !oids.contains(key.parent) && key.inheritedFrom == nil {
-          try editor.updateTable(key.parent) { $0.referencedBy.removeAll { $0 == oid } }
-        }
         if !table.isImplicit { try editor.retireStorage(of: table) }
         if table.hasNamedStorage { try NamedStorageEditor(editor).drop(table) }
       case .sequence(let sequence)?: try editor.write(.claim(sequence.counter), nil)
@@ -218,7 +215,7 @@ struct ObjectDropper {
       let table = try editor.lockTable(oid)
       try InheritanceEditor(editor).checkCascadeCanDrop(table.column(id), of: table, with: dependency.referent)
       try dropColumn(table.column(id).name, of: oid, ifExists: false)
-    case .parameter: try ExpiryEditor(editor).setColumn(nil, of: oid)
+    case .parameter(let name): try TableOptions.reset(name, of: oid, editor)
     case .publishedTable(let member): try editor.updateTable(oid) { $0.publications.removeAll { $0.oid == member } }
     case .publishedSchema(let member):
       guard var publication = catalog.stored.publication(oid) else { preconditionFailure("the publication is locked") }
@@ -331,12 +328,7 @@ struct ObjectDropper {
   }
 
   private func dropForeignKey(_ key: OID, of oid: OID) throws {
-    var table = try editor.lockTable(oid)
-    guard let position = table.foreignKeys.firstIndex(where: { $0.oid == key }) else { return }
-    let parent = table.foreignKeys.remove(at: position).parent
-    try editor.save(.table(table))
+    try editor.updateTable(oid) { $0.foreignKeys.removeAll { $0.oid == key } }
     try PartitionCopies(editor).updateCopies(ofKey: key, below: oid) { $0 = nil }
-    guard !table.foreignKeys.contains(where: { $0.parent == parent && $0.inheritedFrom == nil }) else { return }
-    try editor.updateTable(parent) { $0.referencedBy.removeAll { $0 == oid } }
   }
 }

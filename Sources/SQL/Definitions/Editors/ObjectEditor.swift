@@ -173,13 +173,6 @@ struct ObjectEditor {
     {
       var label = Label(name: name, schema: schema, owner: owner, comment: comment)
       try change(&label, kind)
-      if kind == .schema, label.name != name {
-        for name in [name, label.name] { try editor.recordRenaming(schema: name) }
-      } else if kind == .table || kind == .materializedView, label.name != name || label.schema != schema {
-        for (schema, name) in [(schema, name), (label.schema, label.name)] {
-          try editor.recordRenaming(schema: editor.names.catalog.schema(schema)?.name ?? "", table: name)
-        }
-      }
       return (label.name, label.schema, label.owner, label.comment)
     }
     if object.kind == .schema {

@@ -115,10 +115,10 @@ struct SchemaEditor {
     case .createWithHints(let creation, let name, let hints):
       return try HintEditor(self).create(creation, named: name, hints)
     case .alterHints(let object, let hints):
-      let lock: SchemaLock = HintEditor.areOnlyHints(hints) ? .besideWriters(removesStorage: false) : .exclusive
+      let lock: SchemaLock = TableOptions.areMentioned(in: hints) ? .exclusive : .besideWriters(removesStorage: false)
       try HintEditor(locking(lock)).alter(object, hints)
     case .truncate(let names, let restartsIdentity, let cascades):
-      try tables.truncate(names, restartsIdentity: restartsIdentity, cascades: cascades)
+      try TableTruncation(self, restartsIdentity: restartsIdentity, cascades: cascades).run(on: names)
     case .createIndex(let index, let table, _, let ifNotExists):
       _ = try IndexEditor(locking(.againstWriters)).create(index, on: table, ifNotExists: ifNotExists, fills: true)
     case .reindex(let object, _): try IndexEditor(self).rebuild(object)
@@ -350,6 +350,7 @@ struct SchemaEditor {
     let ignoresSnapshot = if case .statistics = key { true } else { false }
     var lock = SessionLock(.update, waits: waits, ignoresSnapshot: ignoresSnapshot)
     if case .object(let oid) = key {
+      precondition(transaction.changes.pendingEdit != nil, "a descriptor is written within `changingCatalog`")
       lock.mode = schemaLock.mode
       if let mode = schemaLock.commitMode { transaction.locks.upgradeAtCommit(oid, to: mode) }
     }
@@ -362,12 +363,10 @@ struct SchemaEditor {
 
   func save(_ entry: CatalogEntry) throws {
     try RoleLocks(access, transaction).lock(newOwnerOf: entry, in: transaction.stored)
-    transaction.changes.expiry.noteOwner(of: entry, in: transaction.stored)
     switch entry {
     case .table(let table):
       precondition(!table.isImplicit && table.fitsStorage, "a table is registered or rewritten before it is saved")
       try TypeUsers(of: table.oid, self).save(entry, columns: table.columns)
-      try DefinitionWriter(transaction).noteWrite(of: table)
     case .view(let view): try TypeUsers(of: view.oid, self).save(entry, columns: view.columns)
     case .type(let type): try TypeUsers(of: type.oid, self).save(entry, columns: type.columns)
     default: try write(entry)
@@ -533,39 +532,18 @@ struct SchemaEditor {
     return storage
   }
 
-  /// Releases the stored tables of a table and its indexes. Change feeds can still decode its rows.
+  /// Releases the stored tables of a table and its indexes. `NamedStorageEditor` removes named storage.
   func retireStorage(of table: TableDescriptor, isReplaced: Bool = false) throws {
-    try ReplicaChoiceEditor(session.access, session.transaction, for: transaction.database).forgetStorage(of: table)
-    guard !table.hasNamedStorage else { return try retireNamedStorage(of: table, isReplaced: isReplaced) }
-    guard let id = StorageName.parse(table.storage)?.id else { return }
-    let claim = try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .latest)[0]
+    var claimedAt: UInt64?
+    if !table.hasNamedStorage, let id = StorageName.parse(table.storage)?.id {
+      let claim = try transaction.catalogTable().key(.claim(id))
+      claimedAt = try transaction.storage.inspect([claim], .latest)[0].version?.rawValue
+    }
     for name in [table.storage] + table.indexes.map(\.storage) { try releaseStorage(name) }
-    guard !id.isTemporary else { return }
-    let retired = RetiredTable(
-      table: table, schemaName: names.catalog.schema(table.schema)?.name ?? "",
-      isReplaced: isReplaced,
-      claimedAt: claim.version?.rawValue)
-    try write(.retired(id), retired.json)
-  }
-
-  /// Such storage has no id, so the table's OID takes its place. Releasing that id makes the sweeper examine the record.
-  private func retireNamedStorage(of table: TableDescriptor, isReplaced: Bool) throws {
-    guard !table.isImplicit else { return }
-    for index in table.indexes { try releaseStorage(index.storage) }
-    let retention = try node.readRetention()
-    guard let stored = node.engine.directory.table(named: table.storage) else { return }
-    var retired = RetiredTable(
-      table: table, schemaName: names.catalog.schema(table.schema)?.name ?? "", isReplaced: isReplaced)
-    retired.lineage = retention.lineage(of: stored.id)?.rawValue
-    try write(.retired(table.oid), retired.json)
-    try write(.claim(table.oid), nil)
-  }
-
-  /// Records that a table's name now means something else, so that no change feed resumes by that name from an earlier
-  /// cursor. An empty table name stands for all tables of the schema.
-  func recordRenaming(schema: String, table: String = "") throws {
-    guard names.catalog.schema(named: schema)?.oid != .temporarySchema else { return }
-    try write(.renamed(schema: schema, table: table), [])
+    let schemaName = names.catalog.schema(table.schema)?.name ?? ""
+    note {
+      $0.retirements.append(.init(of: table, schemaName: schemaName, isReplaced: isReplaced, claimedAt: claimedAt))
+    }
   }
 
   func releaseStorage(_ name: String?) throws {

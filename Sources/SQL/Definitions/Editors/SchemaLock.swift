@@ -24,6 +24,11 @@ enum SchemaLock {
     return removesStorage ? .update : .noKeyUpdate
   }
 
+  /// The lock for a further step that removes an index. It lets writers continue if this one does.
+  var allowingRemovals: SchemaLock {
+    if case .besideWriters = self { .besideWriters(removesStorage: true) } else { .exclusive }
+  }
+
   /// The lock for all changes of an ALTER TABLE. It is taken first, because an upgrade could deadlock.
   ///
   /// A validation at an old snapshot fails at the commit if the table has changed since, so it must not admit writers.

@@ -27,7 +27,7 @@ struct TableAlteration {
     let propagation = Propagation(from: table.oid, isOnly: name.isOnly, editor)
     try TableAlteration(editor: editor, table: table, propagation: propagation).run(changes)
     let hints: [Syntax.HintChange] = changes.compactMap { if case .hint(let hint) = $0 { hint } else { nil } }
-    try HintEditor(editor).applyOptions(hints, to: name)
+    try TableOptions.apply(hints, to: name, editor)
   }
 
   private func run(_ changes: [Syntax.TableChange]) throws {
@@ -64,6 +64,8 @@ struct TableAlteration {
 
   private func apply(_ change: Syntax.TableChange) throws {
     try propagation.run([change]) { try edit($0, by: change) }
+    // A later action can call a function, whose statements must obey the new constraint.
+    if case .addConstraint = change { try editor.runReactions() }
   }
 
   /// Applies an action to one table.

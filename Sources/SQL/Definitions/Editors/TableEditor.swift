@@ -10,7 +10,7 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// CREATE TABLE and TRUNCATE.
+/// CREATE TABLE, and the replacement of a table's storage.
 ///
 /// Each step reads the table's current descriptor and saves it again, because a step can change the table through a foreign key.
 struct TableEditor {
@@ -161,122 +161,6 @@ struct TableEditor {
     ).count
   }
 
-  func truncate(_ names: [Syntax.Name], restartsIdentity: Bool, cascades: Bool) throws {
-    var oids: [OID] = []
-    for name in names {
-      if let relation = try editor.lockRelation(name, for: .privilege(.truncate)), relation.kind != .table {
-        throw SQLError.wrongKind(name, .table)
-      }
-      if let error = editor.names.missingSchema(of: name) { throw error }
-      let table = try editor.names.table(name)
-      guard !table.isPartitioned || !name.isOnly else {
-        throw SQLError(.wrongObjectType, "cannot truncate only a partitioned table", hint: "Omit ONLY.")
-      }
-      // As with partitions, the privilege on the named table suffices.
-      let inheritors = try name.isOnly || table.isPartitioned ? [] : editor.hierarchy.lockTables(below: table.oid)
-      let known = Set(oids)
-      oids += ([table] + inheritors).map { $0.oid }.filter { !known.contains($0) }
-    }
-    // A partition of a table that is named later may refer to an earlier one.
-    for oid in oids {
-      for partition in try editor.hierarchy.lockPartitions(below: oid) where !oids.contains(partition.oid) {
-        oids.append(partition.oid)
-      }
-    }
-    var position = 0
-    while position < oids.count {
-      let table = try editor.lockTable(oids[position])
-      for partition in try editor.hierarchy.lockPartitions(below: table.oid) where !oids.contains(partition.oid) {
-        oids.append(partition.oid)
-      }
-      let referencing: [OID] = ([table] + editor.names.catalog.stored.ancestors(of: table)).flatMap { $0.referencedBy }
-      for child in referencing.compactMap(editor.names.catalog.table(_:)) where !oids.contains(child.oid) {
-        guard cascades else {
-          throw SQLError(
-            .featureNotSupported, "cannot truncate a table referenced in a foreign key constraint",
-            detail: "Table \"\(child.name)\" references \"\(table.name)\".",
-            hint: "Truncate table \"\(child.name)\" at the same time, or use TRUNCATE ... CASCADE.")
-        }
-        try editor.require(.privilege(.truncate), to: .table(child))
-        editor.notices.add("truncate cascades to table \"\(child.name)\"")
-        oids.append(child.oid)
-      }
-      position += 1
-    }
-    var options: TruncateOptions = cascades ? .cascade : []
-    if restartsIdentity { options.insert(.restartIdentity) }
-    try editor.firingTruncateTriggers(of: oids) {
-      try editor.refreshNames()
-      let unchanged = try emptyTables(among: oids)
-      let tables = oids.compactMap(editor.names.catalog.table(_:))
-      try editor.batchingStorage { editor in
-        for oid in oids {
-          try editor.session.nested.checkIsUnused(oid)
-          if !unchanged.contains(oid) { try TableEditor(editor).empty(oid, options) }
-          if restartsIdentity { try TableEditor(editor).restartSequences(of: oid) }
-        }
-      }
-      try RecordedChanges(editor.transaction).add(truncated: tables, options)
-    }
-  }
-
-  /// Returns those locked tables that TRUNCATE can leave as they are. A test suite truncates many tables, most of which are empty.
-  private func emptyTables(among oids: [OID]) throws -> Set<OID> {
-    let transaction = editor.transaction
-    // An older snapshot does not show the latest rows.
-    guard transaction.storage.isolation == .readCommitted else { return [] }
-    let retention = try editor.node.readRetention()
-    var empty: Set<OID> = []
-    for table in oids.compactMap(editor.names.catalog.table(_:)) {
-      // Feeds and subscribers recognize a truncation by the new storage.
-      // New storage also repairs a lost shard, and keys of an outdated collator.
-      guard !isPublished(table), table.partitionOf == nil, !table.isPartitioned, !table.hasNamedStorage,
-        let stored = table.storedTable(in: editor.node.directory),
-        retention.subscriptions(covering: stored.id).isEmpty, !transaction.storage.hasWritten(to: stored.id),
-        table.sharding.isDefault,
-        ([table.storage] + table.indexes.compactMap(\.storage)).allSatisfy(isBesideCatalog),
-        table.allIndexes.allSatisfy({ $0.columns.allSatisfy { $0.collator == nil } })
-      else { continue }
-      let range = try transaction.layout(of: table).wholeRange
-      let page = try transaction.storage.execute([.scan(range, limit: 1, .never)])[0].page
-      if page.rows.isEmpty, page.rest == nil { empty.insert(table.oid) }
-    }
-    return empty
-  }
-
-  private func isBesideCatalog(_ storage: String) -> Bool {
-    let directory = editor.node.directory
-    return directory.table(named: storage)?.description.colocation != nil
-      && directory.detachedTable(named: storage) == nil
-  }
-
-  /// Whether a publication or a slot without publications includes the table.
-  private func isPublished(_ table: TableDescriptor) -> Bool {
-    editor.transaction.stored.publishes(table) || RecordedChanges(editor.transaction).include(table)
-  }
-
-  private func empty(_ oid: OID, _ options: TruncateOptions) throws {
-    try editor.updateTable(oid) { table in
-      // A slot recognizes a truncation only by the new storage.
-      if table.hasNamedStorage, table.partitionOf == nil, !isPublished(table) {
-        try NamedStorageEditor(editor).deleteRows(of: table)
-        for index in table.indexes { try editor.releaseStorage(index.storage) }
-        return try createIndexStorage(of: &table)
-      }
-      if !table.hasNamedStorage { editor.storageBatch?.tables.insert(oid) }
-      try replaceStorage(of: &table, retiring: table)
-      editor.transaction.changes.noteTruncation(of: table, options)
-    }
-  }
-
-  private func restartSequences(of oid: OID) throws {
-    for sequence in editor.names.catalog.sequences(ownedBy: oid) {
-      try editor.alterSequence(
-        editor.qualifiedName(.sequence(sequence)), [Syntax.Option(name: "restart", values: [], location: -1)],
-        ifExists: false)
-    }
-  }
-
   /// Gives a table and its indexes new, empty stored tables.
   func replaceStorage(of table: inout TableDescriptor, retiring old: TableDescriptor) throws {
     try editor.retireStorage(of: old, isReplaced: true)
@@ -289,7 +173,7 @@ struct TableEditor {
     try createIndexStorage(of: &table)
   }
 
-  private func createIndexStorage(of table: inout TableDescriptor) throws {
+  func createIndexStorage(of table: inout TableDescriptor) throws {
     for position in table.indexes.indices {
       try table.indexes[position].refreshCollators()
       table.indexes[position].storage = try editor.createStorage(for: table.indexes[position], of: table)
@@ -304,9 +188,19 @@ struct TableEditor {
     try replaceStorage(of: &table, retiring: old)
     // The copy stores these values in the rows.
     for position in table.columns.indices { table.columns[position].missingValue = nil }
-    try DefinitionWriter(editor.transaction).copying(old, to: table) {
-      try editor.rebuilder.copy(old, to: table, values: values)
+    let new = table
+    let rowCount = try DefinitionWriter(editor.transaction).rowsWritten(to: new.oid) {
+      try editor.rebuilder.copy(old, to: new, values: values)
     }
+    var recomputed: [UInt16] = []
+    if let values {
+      // Never iterated.
+      let sources = Dictionary(uniqueKeysWithValues: zip(old.columns.map { $0.id }, values.ids))
+      for (column, value) in zip(new.columns, values.list) {
+        if let source = sources[column.id], value.column != source { recomputed.append(column.id) }
+      }
+    }
+    editor.note { $0.rewrites.append(.init(of: old, as: new, rowCount: rowCount, recomputedColumns: recomputed)) }
   }
 }
 

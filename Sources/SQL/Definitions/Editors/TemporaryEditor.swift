@@ -27,7 +27,10 @@ struct TemporaryEditor {
     }
     guard editor.names.catalog.schema(.temporarySchema) == nil else { return }
     session.temporary.open(in: editor.transaction, session.statements) { [unowned session] oids in
-      try ObjectDropper(SchemaEditor(session), cascades: true, isSilent: true).remove(oids)
+      let editor = SchemaEditor(session)
+      try editor.changingCatalog(onProblem: .warning) {
+        try ObjectDropper(editor, cascades: true, isSilent: true).remove(oids)
+      }
     }
     let name = "\(SchemaDescriptor.temporaryAlias)_\(session.identity.processID)"
     try editor.save(.schema(SchemaDescriptor(oid: .temporarySchema, name: name)))

@@ -4,19 +4,15 @@ import FSSQLSyntax
 import FSSQLTypes
 import FSTables
 
-/// The storage parameter `expiry_column`, and the indexes through which expired rows are found (Docs/Decisions/0220).
-///
-/// Many statements can take such an index away or make a new table need one: DROP INDEX, DROP COLUMN, ATTACH PARTITION and others.
-/// None of them knows about expiry. Instead, every schema change ends with `finishStatement` for the objects that it has written.
-/// The same holds for the statements that change an owner.
-struct ExpiryEditor {
+/// Sets and resets the storage parameter `expiry_column` (Docs/Decisions/0220). `ExpiryReaction` does the rest.
+struct ExpiryEditor: TableOptionEditor {
   static let parameter = TableDescriptor.expiryParameter
 
   private let editor: SchemaEditor
 
   init(_ editor: SchemaEditor) { self.editor = editor.locking(.exclusive) }
 
-  static func isNeeded(for changes: [Syntax.HintChange]) -> Bool { !mentions(in: changes).isEmpty }
+  static func owns(parameter name: String) -> Bool { name == parameter }
 
   private static func mentions(in changes: [Syntax.HintChange]) -> [Syntax.StorageParameter] {
     var found: [Syntax.StorageParameter] = []
@@ -40,6 +36,8 @@ struct ExpiryEditor {
     try setColumn(column, of: table.oid)
   }
 
+  func columnIsDropped(from oid: OID) throws { try setColumn(nil, of: oid) }
+
   /// The descriptors of the partitions are written too, because a deletion locks only that of its own partition.
   func setColumn(_ column: UInt16?, of oid: OID, isPaused: Bool = false) throws {
     try editor.updateTable(oid) { table in
@@ -49,102 +47,4 @@ struct ExpiryEditor {
     try editor.hierarchy.invalidateWriters(below: oid)
   }
 
-  /// Must end every statement that changes the catalog. `announces` asks for a notice about each new index.
-  func finishStatement(announces: Bool) throws {
-    for warning in try pauseAfterChangesOfOwners() {
-      editor.notices.add(warning, SQLState("01000"), severity: .warning)
-    }
-    try reconcileIndexes(announces: announces)
-  }
-
-  // MARK: - Owners
-
-  /// Ownership is not consent (Docs/Decisions/0256). Expiry runs a table's code as the table's owner, and trusts a function because
-  /// of that function's owner. So it stops if any code that it may reach now has an owner whom the former one cannot become.
-  /// Returns a warning for each paused table. Throws 55006 if the end of a lease may reach such code.
-  func pauseAfterChangesOfOwners() throws -> [String] {
-    guard let changes = editor.session.currentTransaction?.definitions.changes, !changes.expiry.formerOwners.isEmpty
-    else { return [] }
-    let changed = exchange(&changes.expiry.formerOwners, with: [])
-    try editor.refresh()
-    let catalog = editor.names.catalog
-    let policy = try editor.access.currentPolicy()
-    let raised: [RaisedCode] = changed.compactMap { oid, former in
-      let code = RaisedCode(oid: oid, formerOwner: Principal(former, in: policy))
-      return catalog.stored.ownerOfCode(oid).flatMap { code.formerOwner.canSetRole($0) ? nil : code }
-    }
-    guard !raised.isEmpty else { return [] }
-    try LeaseConsent(editor).check(raised)
-    var warnings: [String] = []
-    for table in catalog.stored.tablesWithExpiry where table.expiryColumn != nil {
-      let reached = catalog.objects(reachedByDeletingFrom: table.oid)
-      editor.statement.charge(work: 64 * reached.count)
-      let ancestors: [OID] = catalog.stored.ancestors(of: table).map { $0.oid }
-      guard raised.contains(where: { reached.contains($0.oid) || ancestors.contains($0.oid) }) else { continue }
-      try setColumn(nil, of: table.oid, isPaused: editor.node.isFinalized(at: .fourth))
-      try editor.refresh()
-      let column = table.expiryColumn.map { Quoting.identifier(table.column($0).name) } ?? ""
-      warnings.append(
-        "the expiry of rows in table \"\(table.name)\" is paused, because the table or code that its deletions run has an owner "
-          + "with more rights; review that code, and then set \(Self.parameter) to \(column) again")
-    }
-    return warnings
-  }
-
-  // MARK: - Indexes
-
-  /// Gives each table that the statement has changed an index for each of its expiry columns, and drops the added indexes that it no
-  /// longer needs.
-  private func reconcileIndexes(announces: Bool) throws {
-    guard let changes = editor.session.currentTransaction?.definitions.changes, !changes.expiry.uncheckedTables.isEmpty
-    else { return }
-    try editor.refresh()
-    for oid in Set(changes.expiry.uncheckedTables).sorted() {
-      guard let table = editor.names.catalog.table(oid), !table.isPartitioned else { continue }
-      let columns = editor.names.catalog.stored.expiryColumns(of: table)
-      for index in table.indexes where index.isOnlyForExpiry && !isNeeded(index, by: table, expiringBy: columns) {
-        try drop(index, of: oid)
-      }
-      for column in columns where table.expiryIndex(on: column) == nil {
-        let name = try addIndex(on: column, to: oid)
-        if announces {
-          editor.notices.add("created index \"\(name)\" for the expiry of rows in table \"\(table.name)\"")
-        }
-      }
-    }
-    changes.expiry.uncheckedTables = []
-  }
-
-  private func isNeeded(_ index: IndexDescriptor, by table: TableDescriptor, expiringBy columns: [UInt16]) -> Bool {
-    guard let column = columns.first(where: index.isInOrder) else { return false }
-    return !table.indexes.contains { !$0.isOnlyForExpiry && $0.isInOrder(of: column) }
-  }
-
-  /// Drops the added index with this name, so that CREATE INDEX can take the name. A dump has both the parameter and that statement.
-  func releaseName(_ name: String, in table: inout TableDescriptor) throws {
-    guard let index = table.indexes.first(where: { $0.isOnlyForExpiry && $0.name == name }) else { return }
-    try drop(index, of: table.oid)
-    table = try editor.lockTable(table.oid)
-  }
-
-  /// Returns the name of the new index.
-  private func addIndex(on column: UInt16, to oid: OID) throws -> String {
-    var table = try editor.lockTable(oid)
-    let name = try editor.claimName(nil, of: table, [table.column(column).name], "expiry_idx")
-    var index = IndexDescriptor(
-      oid: try editor.allocateOID(in: oid), name: name, columns: [.init(id: column)], isUnique: false)
-    index.wasAddedForExpiry = true
-    try IndexEditor(editor).add(index, to: &table, fills: true)
-    try editor.save(.table(table))
-    try editor.refresh()
-    return name
-  }
-
-  private func drop(_ index: IndexDescriptor, of oid: OID) throws {
-    try editor.updateTable(oid) { table in
-      table.indexes.removeAll { $0.oid == index.oid }
-      try editor.releaseStorage(index.storage)
-    }
-    try editor.refresh()
-  }
 }

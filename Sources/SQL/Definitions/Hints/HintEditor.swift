@@ -12,11 +12,6 @@ struct HintEditor {
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
-  /// Whether the changes leave the table's sharding and the expiry of its rows as they are.
-  static func areOnlyHints(_ changes: [Syntax.HintChange]) -> Bool {
-    !ShardingEditor.isNeeded(for: changes) && !ExpiryEditor.isNeeded(for: changes)
-  }
-
   func create(_ creation: Syntax.Definition, named name: Syntax.Name, _ changes: [Syntax.HintChange]) throws
     -> CommandTag
   {
@@ -33,7 +28,7 @@ struct HintEditor {
     guard isNew else { return tag }
     try editor.refresh()
     try store(changes, of: Syntax.Object(kind: .table, name: qualified))
-    try ExpiryEditor(editor).alter(qualified, changes)
+    try TableOptions.apply(changes, toNew: qualified, editor)
     return tag
   }
 
@@ -49,16 +44,10 @@ struct HintEditor {
 
   func alter(_ object: Syntax.Object, _ changes: [Syntax.HintChange]) throws {
     try store(changes, of: object)
-    try applyOptions(changes, to: object.name)
+    try TableOptions.apply(changes, to: object.name, editor)
   }
 
-  /// Applies the parameters that have an effect: those of a table's sharding, and its expiry column.
-  func applyOptions(_ changes: [Syntax.HintChange], to name: Syntax.Name) throws {
-    try ShardingEditor(editor).alter(name, changes)
-    try ExpiryEditor(editor).alter(name, changes)
-  }
-
-  /// Applies all changes except those of `applyOptions`.
+  /// Applies all changes except those of `TableOptions`.
   func store(_ changes: [Syntax.HintChange], of object: Syntax.Object) throws {
     for change in changes {
       guard let relation = try editor.lockRelation(object.name) else {
@@ -191,7 +180,7 @@ struct HintEditor {
     for parent in table.foreignKeys.compactMap({ catalog.table($0.parent) }) {
       try checkReference(from: table, to: parent)
     }
-    for child in table.referencedBy.compactMap({ catalog.table($0) }) { try checkReference(from: child, to: table) }
+    for (child, _) in catalog.references(to: table) { try checkReference(from: child, to: table) }
     for sequence in catalog.sequences(ownedBy: table.oid) { try setLogged(isLogged, ofSequence: sequence.oid) }
   }
 
@@ -205,5 +194,5 @@ struct HintEditor {
 
 extension [Syntax.StorageParameter] {
   /// The parameters of a table that have no effect.
-  fileprivate var hints: [Syntax.StorageParameter] { withoutSharding.filter { $0.name != ExpiryEditor.parameter } }
+  fileprivate var hints: [Syntax.StorageParameter] { filter { !TableOptions.include($0) } }
 }

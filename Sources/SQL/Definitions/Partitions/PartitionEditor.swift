@@ -139,10 +139,6 @@ struct PartitionEditor {
       try validator.checkPlacement(
         ofRowsBelow: fallback, constraint: "updated partition constraint for default partition")
     }
-    // The writers of a referenced table must look for referencing rows in the new partition too.
-    for key in parent.foreignKeys {
-      try editor.locking(.againstWriters).hierarchy.invalidateWriters(below: key.parent)
-    }
     try InheritedParts(exclusive, isEmpty: isEmpty).inheritChecks(of: parent, by: oid)
     try PartitionCopies(exclusive, isEmpty: isEmpty).copyAll(from: parent, to: oid)
   }
@@ -156,7 +152,6 @@ struct PartitionEditor {
     var table = try editor.lockTable(oid)
     try PartitionValidator(editor).checkIsNotReferenced(table)
     try editor.transaction.foreignKeys.extendPending(toDetached: table)
-    let keys: [ForeignKeyDescriptor] = table.foreignKeys.filter { $0.inheritedFrom != nil }
     let triggers: [TriggerDescriptor] = table.triggers.filter { $0.inheritedFrom != nil }
     let binder = Binder.forInternalText(editor.statement, catalog: editor.names.catalog)
     if addsCheck, catalog.ancestors(of: table).allSatisfy({ $0.partitionKey?.strategy != .hash }),
@@ -170,7 +165,6 @@ struct PartitionEditor {
     }
     try editor.updateTable(oid) { $0.removePartitionLink() }
     for trigger in triggers { try PartitionTriggers(editor).updateCopies(of: trigger.oid, below: oid) { $0 = nil } }
-    for key in keys { try ConstraintEditor(editor).updateReferences(from: oid, to: key.parent) }
   }
 
   /// Must precede the drop of a locked partition whose parent remains.

@@ -110,7 +110,7 @@ struct PartitionCopies {
       table.foreignKeys[position].parentIndex = key.parentIndex
       try editor.save(.table(table))
       try updateCopies(ofKey: table.foreignKeys[position].oid, below: oid) { $0?.parentIndex = key.parentIndex }
-      return try ConstraintEditor(editor).updateReferences(from: oid, to: key.parent)
+      return
     }
     copy.oid = try editor.allocateOID(in: oid)
     copy.inheritedFrom = key.oid
@@ -123,7 +123,7 @@ struct PartitionCopies {
     }
     table.foreignKeys.append(copy)
     try editor.save(.table(table))
-    if !isEmpty, !table.isPartitioned { try editor.rebuilder.validate(copy, of: editor.lockTable(oid)) }
+    if !isEmpty, !table.isPartitioned { try ConstraintEditor(editor).validate(copy, of: oid) }
   }
 
   /// Changes the copies of a table's foreign key on all levels below it. Setting a copy to nil removes it.

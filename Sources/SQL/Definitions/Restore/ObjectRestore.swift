@@ -250,9 +250,9 @@ struct ObjectRestore {
       let allocator = Allocator(token: record.token, next: backup.allocator.next + OID(backup.storage.count))
       let own: [(CatalogKey, [UInt8])] = [(.allocator, allocator.json), (.version, Array(record.nonce.utf8))]
       try Self.fillCatalog(of: database, with: own + rows(of: restored, record), session.transaction)
-      try editor.save(.database(database))
+      try editor.changingCatalog { try editor.save(.database(database)) }
       for case .table(let table) in restored.entries {
-        session.transaction.changes.expiry.noteDefinition(of: table, in: database)
+        session.transaction.changes.noteExpiry(of: table, in: database)
       }
       if let count = backup.properties?.replicas?.count {
         try ReplicaChoiceEditor(session.access, session.transaction, for: database).setCount(count)
@@ -264,10 +264,11 @@ struct ObjectRestore {
     } else {
       try lockNamedStorage(of: record)
       restored = try lockedDefinitions(of: backup, call, record, roles)
-      try write(restored, of: backup, record)
+      try editor.changingCatalog(onProblem: .warning) { try write(restored, of: backup, record) }
       // Replacing a missing owner is a change of owner, and a live table can reach the restored code through a foreign key or a name.
-      session.transaction.changes.expiry.formerOwners += restored.formerOwners
-      pauses = try ExpiryEditor(editor).pauseAfterChangesOfOwners()
+      pauses = try editor.changingCatalog {
+        try ExpiryReaction(editor: editor).pause(afterChangesOf: restored.formerOwners)
+      }
     }
     for owner in Set(restored.entries.compactMap { $0.owner }).sorted() {
       try RoleLocks(session.access, session.transaction).lock(owner: owner)
@@ -284,16 +285,9 @@ struct ObjectRestore {
   /// Writes the objects to the catalog of an existing database.
   private func write(_ restored: RestoredDefinitions, of backup: BackedUpCatalog, _ record: Record) throws {
     for (key, value) in rows(of: restored, record) { try editor.write(key, value) }
-    for case .table(let table) in restored.entries { try DefinitionWriter(session.transaction).noteWrite(of: table) }
     for (stored, id) in zip(try storage(of: backup, record), record.storageIDs ?? [])
     where !StorageName.isStored(stored.name) {
       try editor.write(.claim(id), nil)
-    }
-    for (parent, child) in restored.references {
-      try editor.updateTable(parent) { table in
-        if !table.referencedBy.contains(child) { table.referencedBy.append(child) }
-        table.revision &+= 1
-      }
     }
   }
 

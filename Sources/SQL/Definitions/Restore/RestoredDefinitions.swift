@@ -28,8 +28,6 @@ final class RestoredDefinitions {
   private(set) var entries: [CatalogEntry] = []
   /// A sequence that was never used has no value.
   private(set) var counters: [(id: OID, value: [UInt8]?)] = []
-  /// The live tables that get a foreign key from a restored one.
-  private(set) var references: [(parent: OID, child: OID)] = []
   /// The objects that belong to the user who restores, each with its missing owner.
   private(set) var formerOwners: [(oid: OID, owner: String)] = []
   /// The result is valid while these rows of the catalog are locked.
@@ -397,7 +395,6 @@ final class RestoredDefinitions {
       }
       table.foreignKeys.append(attached)
       guard attached.inheritedFrom == nil else { continue }
-      references.append((attached.parent, table.oid))
       exclusiveLocks.append(.object(attached.parent))
       let name = [destination.name.schema ?? "", table.name].map(Quoting.identifier).joined(separator: ".")
       warnings.append(

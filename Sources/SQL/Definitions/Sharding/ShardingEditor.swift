@@ -9,14 +9,14 @@ import FSTables
 /// The storage parameters that set a table's `Sharding` (Docs/Decisions/0175), and the moves between groups (0204).
 ///
 /// They are not among its `StorageHints`, so pg_dump does not see them, and its output loads into PostgreSQL.
-struct ShardingEditor {
+struct ShardingEditor: TableOptionEditor {
   private let editor: SchemaEditor
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
-  static func isNeeded(for changes: [Syntax.HintChange]) -> Bool {
-    lists(in: changes).joined().contains { $0.shardingOption != nil }
-  }
+  static func owns(parameter name: String) -> Bool { Sharding.Option(rawValue: name) != nil }
+
+  func columnIsDropped(from oid: OID) { preconditionFailure("no parameter of sharding names a column") }
 
   private static func lists(in changes: [Syntax.HintChange]) -> [[Syntax.StorageParameter]] {
     changes.compactMap { if case .parameters(let list) = $0 { list } else { nil } }
@@ -40,8 +40,10 @@ struct ShardingEditor {
   /// Applies all SET and RESET clauses of a statement with at most one rewrite of each table. The relation must be locked exclusively,
   /// if it exists. A statement that mentions `colocation` also applies to the partitions, unless it says ONLY.
   func alter(_ name: Syntax.Name, _ changes: [Syntax.HintChange]) throws {
-    guard Self.isNeeded(for: changes), case .table(let found)? = try editor.lockRelation(name) else { return }
     let lists = Self.lists(in: changes)
+    guard lists.joined().contains(where: { $0.shardingOption != nil }),
+      case .table(let found)? = try editor.lockRelation(name)
+    else { return }
     let regroups = lists.joined().contains { $0.shardingOption == .colocation }
     try alter(found, lists, regroups: regroups) { try editor.lockIndexableTable(name) }
     guard regroups, found.isPartitioned, !name.isOnly else { return }

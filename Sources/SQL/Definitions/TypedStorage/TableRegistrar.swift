@@ -49,9 +49,11 @@ struct TableRegistrar {
     guard !remaining.isEmpty else { return true }
     try ObjectRestore.checkIsNotFilling(remaining, editor.node)
     var oid = try editor.allocateOID(count: Self.oidsPerTable * remaining.count)
-    for table in remaining {
-      try register(table, as: oid, waits: waits)
-      oid += OID(Self.oidsPerTable)
+    try editor.changingCatalog(onProblem: .warning) {
+      for table in remaining {
+        try register(table, as: oid, waits: waits)
+        oid += OID(Self.oidsPerTable)
+      }
     }
     try editor.refresh()
     return true
@@ -128,7 +130,7 @@ struct TableRegistrar {
     try editor.objectAccess.created(object, schema: table.schema, owner: editor.identity.user)
     guard table.owner != editor.identity.user else { return }
     table.owner = editor.identity.user
-    try editor.save(.table(table))
+    try editor.changingCatalog { try editor.save(.table(table)) }
   }
 
   // MARK: - Descriptors

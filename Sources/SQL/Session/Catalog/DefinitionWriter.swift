@@ -29,7 +29,8 @@ package struct DefinitionWriter {
       if !mayBeInUse { try session.nested.checkIsUnused(oid) }
       changes.runningScript?.noteWrite(of: oid, in: transaction.stored)
       guard definitions.adopted == nil || oid.isTemporary else { throw SQLError.concurrentSchemaChange }
-      changes.edit?.noteWrite(of: oid, in: transaction.stored)
+      changes.validatedEdit?.noteWrite(of: oid, in: transaction.stored)
+      changes.pendingEdit?.noteWrite(of: oid, in: transaction.stored)
     }
     try session.temporary.schema?.noteWrite(of: key, value, in: transaction.catalog)
     if key.isEntry, !key.isTemporary {
@@ -43,25 +44,26 @@ package struct DefinitionWriter {
     try transaction.storage.write([(try transaction.catalogTable().key(key), row)])
   }
 
-  /// Must follow each write of a table's descriptor, so that the commit establishes its fence and its expiry. Throws 42804.
-  package func noteWrite(of table: TableDescriptor) throws {
-    try table.checkExpiryColumn()
-    changes.expiry.noteDefinition(of: table, in: transaction.database)
-    changes.expiry.noteChange(of: table, in: transaction.stored)
-    guard table.hasNamedStorage else { return }
-    if transaction.stored.table(table.oid) == nil {
-      transaction.locks.catalogRows.forgetLock(on: try transaction.catalogTable().key(.object(table.oid)))
+  /// Returns the transaction's catalog with all its writes, which the next statement or the commit would otherwise apply.
+  package func catalogWithWrites() throws -> StoredCatalog {
+    if definitions.needsReload, try !definitions.applyOwnWrites(with: transaction.session.temporary.schema) {
+      try transaction.renewSnapshot()
     }
+    return transaction.stored
+  }
+
+  /// Makes the commit raise or lower the fence of a written table that has named storage.
+  package func noteFence(of table: TableDescriptor, isNew: Bool) throws {
+    if isNew { transaction.locks.catalogRows.forgetLock(on: try transaction.catalogTable().key(.object(table.oid))) }
     let level = max(table.requiredFence(transaction.catalog.context), node.directory.fence(of: table.storage))
     if level != .open { changes.concernsFences = true }
   }
 
-  /// Runs the part of a rewrite or a conversion that copies the rows of `old` to the storage of `new`.
-  package func copying(_ old: TableDescriptor, to new: TableDescriptor, _ copy: () throws -> Void) throws {
-    let before = transaction.changedRows.count(in: new.oid)
-    try copy()
-    changes.writes.copies.add(old, new, rows: transaction.changedRows.count(in: new.oid) - before)
-    try RecordedChanges(transaction).add(rewriteOf: old, as: new)
+  /// Returns the number of rows that the transaction has written to a table while `body` ran.
+  package func rowsWritten(to table: OID, by body: () throws -> Void) rethrows -> Int {
+    let before = transaction.changedRows.count(in: table)
+    try body()
+    return transaction.changedRows.count(in: table) - before
   }
 
   /// Takes the deferred locks, and writes the policy and the catalog's next version.
@@ -70,7 +72,7 @@ package struct DefinitionWriter {
       try transaction.locks.catalogRows.upgradeForCommit(
         of: changes.writes.keys, in: transaction.catalogTable(), as: transaction.stored, transaction.storage, node)
       try establishFences()
-      for database in changes.expiry.databases { try ExpiryRegistry.add(database, in: transaction) }
+      for database in changes.databasesWithExpiry { try ExpiryRegistry.add(database, in: transaction) }
     }
     if changes.policy.isRestrictive { try FreedNames(transaction).record(changes.sealedStorage) }
     if transaction.changesPolicy {

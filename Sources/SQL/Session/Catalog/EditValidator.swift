@@ -6,7 +6,7 @@ package struct EditValidator {
   /// What happens to a statement that introduces a problem.
   package enum Response {
     case error
-    /// For a drop, which must be able to remove a damaged object. Under `SQLEngine.validatesStrictly`, it fails too.
+    /// For a drop or a restore, which must be able to handle a damaged object. Under `SQLEngine.validatesStrictly`, it fails too.
     case warning
   }
 
@@ -26,21 +26,16 @@ package struct EditValidator {
   /// A change that a routine or a script makes inside another one is validated with that, because the catalog can be incomplete until then.
   package func validating<Result>(_ response: Response, _ change: () throws -> Result) throws -> Result {
     let changes = transaction.changes
-    guard changes.edit == nil else { return try change() }
-    changes.edit = CatalogEdit()
-    defer { changes.edit = nil }
+    guard changes.validatedEdit == nil else { return try change() }
+    changes.validatedEdit = CatalogEdit()
+    defer { changes.validatedEdit = nil }
     let result = try change()
-    if let edit = changes.edit, !edit.isEmpty { try respond(to: problems(introducedBy: edit), with: response) }
+    if let edit = changes.validatedEdit, !edit.isEmpty { try respond(to: problems(introducedBy: edit), with: response) }
     return result
   }
 
   private func problems(introducedBy edit: CatalogEdit) throws -> [CatalogProblem] {
-    // The next statement or the commit would otherwise apply the writes.
-    let definitions = transaction.definitions
-    if definitions.needsReload, try !definitions.applyOwnWrites(with: transaction.session.temporary.schema) {
-      try transaction.renewSnapshot()
-    }
-    let catalog = transaction.stored
+    let catalog = try DefinitionWriter(transaction).catalogWithWrites()
     let objects = edit.affectedObjects(in: catalog)
     let validator = CatalogValidator(catalog)
     if objects.count > Self.laneObjectsMax || !objects.allSatisfy(validator.isCheap) { node.leaveLane() }
@@ -57,7 +52,8 @@ package struct EditValidator {
     guard let first = lines.first else { return }
     guard response == .error || node.engine.validatesStrictly else {
       for line in lines {
-        transaction.session.notices.add("the drop has damaged the catalog: \(line)", .internalError, severity: .warning)
+        transaction.session.notices.add(
+          "the statement has damaged the catalog: \(line)", .internalError, severity: .warning)
       }
       return
     }

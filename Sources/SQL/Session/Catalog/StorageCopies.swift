@@ -15,7 +15,7 @@ package struct StorageCopies {
   package typealias Sources = [Int: Int]
 
   /// It includes the copies that were rolled back to a savepoint, because no table refers to their ids.
-  private var copies: [(tables: [OID], source: Int, target: Int)] = []
+  private var copies: [(table: OID?, source: Int, target: Int)] = []
   /// The copied rows of each table, which the transaction counts among its changed ones. Never iterated.
   private var copiedRows: [OID: Int] = [:]
 
@@ -27,15 +27,16 @@ package struct StorageCopies {
     StorageName.parse(table.storage)?.id.map { Int($0) } ?? namedStorageID
   }
 
-  mutating func add(_ old: TableDescriptor, _ new: TableDescriptor, rows: Int) {
-    guard !new.oid.isTemporary else { return }
-    copies.append(([old.oid, new.oid], Self.id(of: old), Self.id(of: new)))
-    copiedRows[new.oid, default: 0] += rows
+  mutating func add(_ rewrite: StorageEvents.Rewrite) {
+    let table = rewrite.new.oid
+    guard !table.isTemporary else { return }
+    copies.append((table, Self.id(of: rewrite.old), Self.id(of: rewrite.new)))
+    copiedRows[table, default: 0] += rewrite.rowCount
   }
 
   mutating func add(truncated table: TableDescriptor, _ options: TruncateOptions) {
     guard !options.isEmpty, !table.oid.isTemporary else { return }
-    copies.append(([], -Int(options.rawValue), Self.id(of: table)))
+    copies.append((nil, -Int(options.rawValue), Self.id(of: table)))
   }
 
   /// The transaction has locked the catalog's version, so no other one holds the row.
@@ -43,7 +44,7 @@ package struct StorageCopies {
     guard !copies.isEmpty else { return }
     let changed = Set(transaction.changedRows.tables.filter { $0.rows > copiedRows[$0.oid, default: 0] }.map { $0.oid })
     var sources = Sources()
-    for copy in copies where !copy.tables.contains(where: changed.contains) { sources[copy.target] = copy.source }
+    for copy in copies where copy.table.map(changed.contains) != true { sources[copy.target] = copy.source }
     let catalog = ServiceTable(transaction.database.catalogName, transaction.node)
     try catalog?.write([(Self.key, sources.json)], in: transaction.storage)
   }

@@ -29,16 +29,24 @@ package struct RecordedChanges {
     statement.recordsChanges(of: table, isPublished: transaction.stored.publishes(table))
   }
 
-  /// Records one TRUNCATE statement, which has given these tables new storage.
-  package func add(truncated tables: [TableDescriptor], _ options: TruncateOptions) throws {
-    let oids: [OID] = tables.filter(include).map { $0.oid }
+  /// Records one TRUNCATE statement. The transaction's catalog must have the tables' new storage.
+  package func add(_ truncation: StorageEvents.Truncation) throws {
+    var options: TruncateOptions = truncation.cascades ? .cascade : []
+    if truncation.restartsIdentity { options.insert(.restartIdentity) }
+    for old in truncation.tables {
+      guard let new = transaction.stored.table(old.oid), new.storage != old.storage else { continue }
+      transaction.changes.writes.copies.add(truncated: new, options)
+    }
+    let oids: [OID] = truncation.tables.filter(include).map { $0.oid }
     if !oids.isEmpty { try recorder.add(other: .truncation(oids, options), statement) }
   }
 
-  /// Records that the rows of `old` have been copied to the storage of `new`.
-  func add(rewriteOf old: TableDescriptor, as new: TableDescriptor) throws {
-    guard include(old) || include(new) else { return }
-    var oids: Set<OID> = [old.oid, new.oid]
+  /// Records that the rows in a table's new storage are only copies.
+  package func add(_ rewrite: StorageEvents.Rewrite) throws {
+    let old = rewrite.old
+    transaction.changes.writes.copies.add(rewrite)
+    guard include(old) || include(rewrite.new) else { return }
+    var oids: Set<OID> = [old.oid]
     // The transaction may have written to the table before it has registered it.
     if old.hasNamedStorage, let stored = node.directory.table(named: old.storage) {
       oids.insert(TableDescriptor.oid(ofImplicit: stored))

@@ -24,12 +24,15 @@ package final class DefinitionChanges {
   /// The named storage that has a table lock, and that the commit therefore drops.
   package var sealedStorage: [Table] = []
   var policy = PolicyChange()
-  package var expiry = ExpiryChanges()
+  /// The databases that the commit adds to `ExpiryRegistry`. They outlast a rollback to a savepoint.
+  private(set) var databasesWithExpiry: [OID] = []
   /// The OIDs that have been reserved for new objects. They outlast a rollback to a savepoint.
   package var reserved: OIDReservation?
   package var runningScript: RunningScript?
-  /// Set while `EditValidator` runs a statement.
-  var edit: CatalogEdit?
+  /// Set while `EditValidator` runs a statement. It includes the statements inside that one.
+  var validatedEdit: CatalogEdit?
+  /// What the innermost running statement has done since the other features last reacted. Nil outside a schema change.
+  package var pendingEdit: CatalogEdit?
 
   var hidesStorage: Bool { !droppedStorage.isEmpty || !sealedStorage.isEmpty }
   /// The named storage that the transaction no longer sees.
@@ -46,8 +49,9 @@ package final class DefinitionChanges {
     policy = mark.policy
   }
 
-  /// Records the options for replication slots. The table has its new storage.
-  package func noteTruncation(of table: TableDescriptor, _ options: TruncateOptions) {
-    writes.copies.add(truncated: table, options)
+  /// Must be called for each descriptor that is written to a database's catalog.
+  package func noteExpiry(of table: TableDescriptor, in database: DatabaseDescriptor) {
+    guard table.expiryColumn != nil || table.isExpiryPaused, !databasesWithExpiry.contains(database.oid) else { return }
+    databasesWithExpiry.append(database.oid)
   }
 }

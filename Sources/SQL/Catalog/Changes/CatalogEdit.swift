@@ -1,6 +1,7 @@
 import FSSQLTypes
 
-/// The objects that one statement has written, as they were before. It finds the problems that the statement has introduced.
+/// The objects that one statement has written, as they were before. It yields the statement's `CatalogChange`, and finds the
+/// problems that the statement has introduced.
 ///
 /// A rule of an object looks only at the objects which that one names. So a write can break only the rules of the written object and
 /// of its *neighbours*: the objects that name it.
@@ -8,19 +9,33 @@ package struct CatalogEdit {
   /// The value is nil for a new object. Never iterated.
   private var originals: [OID: CatalogObject?] = [:]
   private var written: [OID] = []
+  package var storage = StorageEvents()
 
   /// Comparing two descriptors costs about as much as validating this many dependents.
   private static let dependentsWorthComparison = 8
 
   package init() {}
 
-  package var isEmpty: Bool { written.isEmpty }
+  package var isEmpty: Bool { written.isEmpty && storage.isEmpty }
 
   /// Must precede each write of an object. `catalog` has the object as it was when the statement locked it.
   package mutating func noteWrite(of oid: OID, in catalog: StoredCatalog) {
     guard originals.index(forKey: oid) == nil else { return }
     originals.updateValue(catalog.index[oid], forKey: oid)
     written.append(oid)
+  }
+
+  /// `catalog` has the writes.
+  package func change(in catalog: StoredCatalog) -> CatalogChange {
+    var objects: [CatalogChange.Versions<CatalogEntry>] = []
+    var tables: [CatalogChange.Versions<TableDescriptor>] = []
+    for oid in written {
+      let old = originals[oid] ?? nil
+      let new = catalog.index[oid]
+      objects.append(.init(oid: oid, old: old?.entry, new: new?.entry))
+      if (old ?? new)?.table != nil { tables.append(.init(oid: oid, old: old?.table, new: new?.table)) }
+    }
+    return CatalogChange(objects: objects, tables: tables, storage: storage)
   }
 
   /// Returns the written objects and those neighbours whose rules the writes can have broken, each once. `catalog` has the writes.
