@@ -143,13 +143,16 @@ final class DirectWrites {
       && participant.isLockedWithoutLeases(key, by: transaction.id, in: replica)
   }
 
+  /// A request reports the end of a transaction, and aborts one that holds too much memory.
+  private func canContinue(_ transaction: Transaction) -> Bool {
+    transaction.end == nil && !transaction.isCommitting && !coordinator.isOverMemory
+  }
+
   // MARK: - Writes
 
   func write(_ key: [UInt8], _ row: [UInt8]?, in transaction: Transaction) -> Bool {
     let bytes = key.count + (row?.count ?? 0)
-    // A request reports the end of a transaction, and aborts one that holds too much memory.
-    guard transaction.end == nil, !transaction.isCommitting, !coordinator.isOverMemory,
-      transaction.writtenBytes + bytes <= lane.settings.transactions.writtenBytesMax,
+    guard canContinue(transaction), transaction.writtenBytes + bytes <= lane.settings.transactions.writtenBytesMax,
       !coordinator.isBufferFull(transaction, adding: bytes + WriteBuffer.entryBytes),
       !transaction.hasStoredLocks || transaction.buffer.canWrite(key)
     else { return false }
