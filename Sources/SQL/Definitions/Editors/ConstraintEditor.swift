@@ -92,7 +92,7 @@ struct ConstraintEditor {
   private func name(_ given: String?, in table: TableDescriptor, _ columns: [String], _ label: String) throws -> String
   {
     guard let given else {
-      return editor.chooseName(table.name, columns, label, isTaken: table.constraintNames.contains)
+      return editor.chooseName(table.name, columns, label, isTaken: Set(table.constraintNames).contains)
     }
     guard !table.constraintNames.contains(given) else { throw Self.exists(given, in: table) }
     return given
@@ -123,7 +123,8 @@ struct ConstraintEditor {
     table.sortChecks()
     try editor.depend(on: stored.objects)
     // A stored expression must be readable again.
-    _ = try Binder(editor.statement, names: editor.names).rules(for: table)
+    let reader = Binder(editor.statement, names: editor.names)
+    _ = try reader.condition(stored, in: table, columns: reader.scope(for: table).columns)
     return name
   }
 
