@@ -122,6 +122,11 @@ def create_composite(choose):
     return f"create type {choose.qualified_name('y')} as (id int, a {choose.one('int', 'text', *choose.catalog.types)})"
 
 
+@operation(Purpose.CHANGE, 0.5, "composites", "one session")
+def change_row_type(choose):
+    return f"alter table {choose.relation().name} {choose.one('not of', 'of ' + choose.user_type('c').name)}"
+
+
 @operation(Purpose.BUILD, 0.5, "composites", "one session")
 def create_typed_table(choose):
     return f"{tables.new_table(choose)} of {choose.user_type('c').name}{choose.maybe(' (primary key (id))')}"
