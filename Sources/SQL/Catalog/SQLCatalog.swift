@@ -13,6 +13,8 @@
 // - Descriptors/: the stored form of each kind of object (Docs/Internals/Formats-sql.md), and statistics.
 // - Versions/: `StoredCatalog` and its indexes, the log from which a version is brought up to date, and conflicts between
 //   versions (Docs/Decisions/0106). `CatalogRow` estimates and counts their memory (Docs/Decisions/0160).
+// - Dependencies/: the graph of what uses what, down to columns.
+// - Changes/: what a statement has written, as the other features and the validator see it.
 // - Validation/: the rules that descriptors must satisfy together, and the search for those that a statement has broken
 //   (Docs/Decisions/0291).
 // - Partitions/: the keys and bounds of partitioned tables, and the search for the partitions that hold a key.

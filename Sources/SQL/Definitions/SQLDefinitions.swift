@@ -1,13 +1,14 @@
 // SQLDefinitions: the statements that change the catalog or the access policy, such as CREATE, ALTER, DROP, GRANT and ANALYZE.
 //
-// A schema change is an ordinary transaction (Docs/Decisions/0056). `SchemaEditor` has the steps that all of them share:
+// A schema change is an ordinary transaction (Docs/Internals/Schema-changes.md). `SchemaEditor` has the steps that all of them share:
 //
 // 1. Lock the name of a new object, or the descriptor of an existing one. Writers of a table hold a shared lock on its
 //    descriptor, so this waits for them.
 // 2. Check the user's rights, and the objects that depend on this one.
 // 3. If the rows or an index have to change, fill a new stored table (`TableRebuilder`).
 // 4. Write the new descriptor. The commit also changes the catalog's version, which invalidates all cached plans.
-// 5. Validate the written descriptors and their neighbours (`EditValidator`).
+// 5. Let the other features react to the `CatalogChange` (`CatalogReaction`).
+// 6. Validate the written descriptors and their neighbours (`EditValidator`).
 //
 // A stored table is created outside the transaction, and belongs to the catalog only once its claim has committed. A rollback
 // therefore needs no undo: `StorageSweeper` later removes every stored table without a claim.
@@ -17,8 +18,10 @@
 // Sessions and the row API enter through `Definitions`.
 //
 // - Editors/: one editor for each kind of object, and LOCK TABLE.
-// - Partitions/: attaches and detaches partitions, and keeps the tables of a partition tree alike.
-// - Inheritance/: INHERITS and [NO] INHERIT, and the changes that reach the inheritors of a table.
+// - Propagation/: applies a change to the partitions and inheritors below a table.
+// - Reactions/: what slots, feeds, fences, expiry and foreign keys do after any change.
+// - Partitions/: attaches and detaches partitions.
+// - Inheritance/: INHERITS and [NO] INHERIT.
 // - Access/: roles and privileges.
 // - TypedStorage/: registers implicit tables, and drops or replaces named storage.
 // - Publications/: publications and their members.
@@ -27,8 +30,9 @@
 // - Statistics/: ANALYZE.
 // - Routines/, Triggers/, Types/ and Views/: the editors of routines, triggers, types and materialized views.
 // - Hints/: storage parameters, which are checked and stored but have no effect.
+// - Options/: the list of the storage parameters that have an effect.
 // - Sharding/: the storage parameters that place a table, and the choice of its colocation group.
-// - Expiry/: the storage parameter that makes rows expire, and the indexes that it needs.
+// - Expiry/: the storage parameter that makes rows expire.
 // - Templates/: copies a database for CREATE DATABASE … TEMPLATE.
 // - Restore/: creates objects and roles from the catalog in a backup. `RestoreService` serves the calls of `fscluster restore`.
 // - Integrity/: compares rows with their indexes and constraints. `IntegrityService` serves the calls of `fscluster check`.

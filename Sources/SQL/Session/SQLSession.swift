@@ -55,7 +55,7 @@
 // - Sequences/: `nextval` and its relatives.
 // - TransactionIDs/ and SystemColumns/: the IDs and snapshots of transactions, and the handles behind `ctid`.
 // - Subscriptions/: the stored records of subscriptions, which the module SQLSubscriber runs.
-// - Expiry/: the list of the databases in which rows expire, and what a schema change leaves to do for it.
+// - Expiry/: the list of the databases in which rows expire.
 // - ResultCache/: the results of recent queries, and their validation.
 // - TextSearch/: the dictionaries that a session has loaded.
 // - Monitoring/: statement statistics, slow statements, sessions' activity and spans.
