@@ -4,8 +4,10 @@ import FoundationEssentials
 extension Encodable {
   /// The stored form of a catalog row.
   package var json: [UInt8] {
-    guard let bytes = try? SortedJSONEncoder.encode(self) else { preconditionFailure("descriptors can be encoded") }
-    return bytes
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = .sortedKeys
+    guard let data = try? encoder.encode(self) else { preconditionFailure("descriptors can be encoded") }
+    return Array(data)
   }
 }
 
