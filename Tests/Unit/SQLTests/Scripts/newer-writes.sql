@@ -225,3 +225,16 @@ insert into labels values (6)
 > INSERT 0 1
 alter table boxes alter area set expression as (w)
 > ERROR 23503
+
+-- A new column of a partitioned table keeps the expression that a partition has set for another one.
+create table crates (k int, size int generated always as (k + 1) stored) partition by list (k)
+> CREATE TABLE
+create table crates_1 partition of crates for values in (1)
+> CREATE TABLE
+alter table crates_1 alter size set expression as (k + 10)
+> ALTER TABLE
+alter table crates add label text
+> ALTER TABLE
+insert into crates (k) values (1) returning size
+> 11
+> INSERT 0 1
