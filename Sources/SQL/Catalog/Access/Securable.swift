@@ -266,6 +266,12 @@ package struct AccessList: Codable, Equatable, Sendable {
     }
   }
 
+  package func transferred(to newOwner: String) -> AccessList {
+    var list = self
+    list.transfer(to: newOwner)
+    return list
+  }
+
   package func mentions(_ role: String) -> Bool {
     owner == role || items.contains { $0.grantee == role || $0.grantor == role }
   }
@@ -312,7 +318,7 @@ package struct Requirement: Sendable {
 }
 
 extension Relation {
-  /// The stored list does not follow a change of the owner or a dropped column, so that is done here.
+  /// The stored list still has the grants on dropped columns, so they are removed here.
   fileprivate var temporaryGrants: AccessList? {
     let stored: AccessList? =
       switch self {
@@ -324,7 +330,6 @@ extension Relation {
     guard var list = stored else { return nil }
     let ids: [UInt16] = columns.map(\.id)
     list.items.removeAll { item in item.column.map { !ids.contains($0) } ?? false }
-    if list.owner != owner { list.transfer(to: owner) }
     return list
   }
 }

@@ -108,6 +108,7 @@ struct ObjectEditor {
       for var sequence in editor.names.catalog.sequences(ownedBy: relation.identity.oid) {
         try access.transfer(editor.access.securable(.sequence(sequence)), to: owner)
         sequence.owner = owner
+        sequence.temporaryGrants = sequence.temporaryGrants?.transferred(to: owner)
         try editor.save(.sequence(sequence))
       }
     }
@@ -196,13 +197,16 @@ struct ObjectEditor {
     case (.table(var table), .whole):
       (table.name, table.schema, table.owner, table.comment) = try changed(
         table.name, table.schema, table.owner, table.comment, relation.kind)
+      table.temporaryGrants = table.temporaryGrants?.transferred(to: table.owner)
       try editor.save(.table(table))
     case (.view(var view), .whole):
       (view.name, view.schema, view.owner, view.comment) = try changed(
         view.name, view.schema, view.owner, view.comment, .view)
+      view.temporaryGrants = view.temporaryGrants?.transferred(to: view.owner)
       try editor.save(.view(view))
     case (.sequence(var it), .whole):
       (it.name, it.schema, it.owner, it.comment) = try changed(it.name, it.schema, it.owner, it.comment, .sequence)
+      it.temporaryGrants = it.temporaryGrants?.transferred(to: it.owner)
       try editor.save(.sequence(it))
     case (.index(let index, var table), .whole):
       let (name, _, _, comment) = try changed(index.name, table.schema, "", index.comment, .index)
