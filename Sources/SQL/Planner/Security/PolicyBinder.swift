@@ -175,7 +175,7 @@ package struct PolicyBinder {
   // MARK: - Conditions
 
   /// Returns, for each event, one check for its permissive policies and one for each restrictive policy. Without a permissive
-  /// policy, no row passes.
+  /// policy, no row passes, and the restrictive ones are not bound, so they can raise no error.
   func checks(_ subject: PolicyCheck.Subject, for events: [PolicyEvent]) throws -> [PolicyCheck] {
     let selected = Set(selection.policies ?? [])
     var checks: [PolicyCheck] = []
@@ -195,7 +195,9 @@ package struct PolicyBinder {
         let condition = subject == .existing || event == .select ? policy.using : policy.check ?? policy.using
         if let condition, policy.event == .all || policy.event == event { found.append((policy, condition)) }
       }
-      try add(found.filter { $0.policy.isPermissive }, as: nil)
+      let permissive = found.filter { $0.policy.isPermissive }
+      try add(permissive, as: nil)
+      guard !permissive.isEmpty else { continue }
       for item in found where !item.policy.isPermissive { try add([item], as: item.policy.name) }
     }
     return checks

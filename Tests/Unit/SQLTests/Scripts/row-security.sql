@@ -396,3 +396,42 @@ drop owned by rs_owner, rs_ann cascade
 > DROP OWNED
 drop role rs_owner, rs_ann, rs_bob, rs_staff, rs_all
 > DROP ROLE
+-- Without a permissive policy, the restrictive ones can neither recurse nor need a privilege.
+create role rs_nobody
+> CREATE ROLE
+create table barred (a int)
+> CREATE TABLE
+create table unreadable (a int)
+> CREATE TABLE
+insert into barred values (1)
+> INSERT 0 1
+grant all on barred to rs_nobody
+> GRANT
+alter table barred enable row level security
+> ALTER TABLE
+create policy recursing on barred as restrictive using (a in (select a from barred))
+> CREATE POLICY
+create policy reading on barred as restrictive using (a in (select a from unreadable))
+> CREATE POLICY
+set role rs_nobody
+> SET
+select count(*) from barred
+> 0
+update barred set a = 2 where a = 1
+> UPDATE 0
+insert into barred values (1)
+> ERROR 42501
+reset role
+> RESET
+create policy everything on barred using (true)
+> CREATE POLICY
+set role rs_nobody
+> SET
+select count(*) from barred
+> ERROR 42P17
+reset role
+> RESET
+drop table barred, unreadable
+> DROP TABLE
+drop role rs_nobody
+> DROP ROLE
