@@ -156,6 +156,7 @@ struct GrantEditor {
     switch target {
     case .relations(let list, let areSequences):
       return try list.map { name in
+        if let error = names.missingSchema(of: name) { throw error }
         let relation = try names.relation(name)
         try session.access.authorize(names.usage(ofSchemaOf: relation, in: session.transaction.database))
         if case .system = relation { throw SQLError.unsupported("changing the privileges of a system table") }

@@ -42,7 +42,7 @@ struct ColumnTypeEditor {
       (table.columns[position].type, table.columns[position].modifier) = try binder.resolve(change.type)
       table.columns[position].collation = try columns.collation(
         change.type.collation, for: table.columns[position].type)
-      let source = try change.using.map { try binder.bind($0, in: scope, clause: .transform) } ?? values[position]
+      let source = try change.using.map { try bind(using: $0, in: scope, binder) } ?? values[position]
       values[position] = try conversion(of: source, to: table.columns[position], binder)
       changed.append(position)
     }
@@ -78,6 +78,14 @@ struct ColumnTypeEditor {
         try IndexEditor(editor).rebuild(index.oid, of: oid)
       }
     }
+  }
+
+  /// Throws 42501 unless the current role may use the routines and schemas that the clause names, even if the table is empty.
+  private func bind(using syntax: Syntax.Expression, in scope: Scope, _ binder: Binder) throws -> Expression {
+    let earlierCount = binder.requirements.count
+    let value = try binder.bind(syntax, in: scope, clause: .transform)
+    try editor.access.authorize(Array(binder.requirements.dropFirst(earlierCount)))
+    return value
   }
 
   /// Throws 0A000 if something uses the column that cannot follow a change of its type.

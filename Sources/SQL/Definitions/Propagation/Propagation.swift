@@ -99,10 +99,10 @@ struct Propagation {
     // A child is examined after each of its parents that loses the part, and so also after the last one.
     while position < losing.count {
       for child in catalog.children(of: losing[position]) where !oids.contains(child.oid) {
-        try editor.requireOwnership(of: child)
         guard child.onlyInherits(part), catalog.parents(of: child, with: part).allSatisfy(oids.contains) else {
           continue
         }
+        try editor.requireOwnership(of: child)
         losing.append(child)
         oids.insert(child.oid)
       }

@@ -47,7 +47,7 @@ package final class Binder {
   package var referencedTables: [OID] = []
   /// Those of `referencedTables` that are scanned with their inheritors.
   var scannedParents: [TableDescriptor] = []
-  var requirements: [Requirement] = []
+  package internal(set) var requirements: [Requirement] = []
   /// The schemas that have passed `authorizeUsage`. Never iterated.
   private var namedSchemas: Set<OID> = []
   package var security = StatementSecurity()

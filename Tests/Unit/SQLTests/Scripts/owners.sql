@@ -98,3 +98,77 @@ drop owned by owners_adder
 > DROP OWNED
 drop role owners_adder
 > DROP ROLE
+-- A role that has owned a temporary relation keeps none of the privileges that it had before.
+create role owners_first
+> CREATE ROLE
+create role owners_second
+> CREATE ROLE
+create temp table handed (id serial)
+> CREATE TABLE
+create temp view handed_view as select 1 as a
+> CREATE VIEW
+create temp sequence handed_sequence
+> CREATE SEQUENCE
+grant all on handed, handed_id_seq, handed_view, handed_sequence to owners_first
+> GRANT
+alter table handed owner to owners_first
+> ALTER TABLE
+alter view handed_view owner to owners_first
+> ALTER VIEW
+alter sequence handed_sequence owner to owners_first
+> ALTER SEQUENCE
+alter table handed owner to owners_second
+> ALTER TABLE
+alter view handed_view owner to owners_second
+> ALTER VIEW
+alter sequence handed_sequence owner to owners_second
+> ALTER SEQUENCE
+select relname, has_table_privilege('owners_first', oid, 'select'), has_table_privilege('owners_second', oid, 'select') from pg_class where relname like 'handed%' order by 1
+> handed|f|t
+> handed_id_seq|f|t
+> handed_sequence|f|t
+> handed_view|f|t
+drop table handed
+> DROP TABLE
+drop view handed_view
+> DROP VIEW
+drop sequence handed_sequence
+> DROP SEQUENCE
+-- Dropping a column needs the ownership of only those children that lose it.
+grant usage on schema script to owners_first
+> GRANT
+create table narrowed (kept int, lost int)
+> CREATE TABLE
+create table narrowed_child (kept int) inherits (narrowed)
+> CREATE TABLE
+alter table narrowed owner to owners_first
+> ALTER TABLE
+create function forbidden(n int) returns int language plpgsql as 'begin return n; end'
+> CREATE FUNCTION
+revoke execute on function forbidden from public
+> REVOKE
+create table converted (a int)
+> CREATE TABLE
+alter table converted owner to owners_first
+> ALTER TABLE
+set role owners_first
+> SET
+alter table narrowed drop column kept
+> ALTER TABLE
+alter table narrowed drop column lost
+> ERROR 42501
+-- USING needs EXECUTE even if there is no row.
+alter table converted alter column a type bigint using forbidden(a)
+> ERROR 42501
+alter table converted alter column a type bigint using a + 1
+> ALTER TABLE
+reset role
+> RESET
+grant select on no_such_schema.converted to owners_first
+> ERROR 3F000
+drop table narrowed, narrowed_child, converted
+> DROP TABLE
+drop owned by owners_first
+> DROP OWNED
+drop role owners_first, owners_second
+> DROP ROLE
