@@ -22,13 +22,16 @@ class Result:
     position: bytes | None = field(default=None, compare=False)
     # The routines and internal statements in which an error has occurred.
     context: str = field(default="", compare=False)
+    detail: str = field(default="", compare=False)
 
 
 def failure(result):
     fields = (pq.DiagnosticField.SQLSTATE, pq.DiagnosticField.MESSAGE_PRIMARY)
     texts = (result.error_field(code).decode() for code in fields)
     context = b"\n".join(result.error_field(code) or b"" for code in (pq.DiagnosticField.INTERNAL_QUERY, pq.DiagnosticField.CONTEXT))
-    return Result(*texts, position=result.error_field(pq.DiagnosticField.STATEMENT_POSITION), context=context.decode(errors="replace"))
+    detail = result.error_field(pq.DiagnosticField.MESSAGE_DETAIL) or b""
+    position = result.error_field(pq.DiagnosticField.STATEMENT_POSITION)
+    return Result(*texts, position=position, context=context.decode(errors="replace"), detail=detail.decode(errors="replace"))
 
 
 def decoded(result, binary=False):

@@ -13,7 +13,8 @@ DEFINITION_ERRORS = ("0A", "2B", "3F", "42", "55000")
 
 
 def is_row_error(result):
-    return result.state is not None and (result.state.startswith(ROW_ERRORS) or "row-level security" in result.message)
+    is_moved_by_trigger = result.state == "0A000" and re.match("moving (a )?row to another partition", result.message) is not None
+    return result.state is not None and (result.state.startswith(ROW_ERRORS) or "row-level security" in result.message or is_moved_by_trigger)
 
 
 def refuses(difference, *messages):
@@ -37,7 +38,7 @@ def order_of_errors_in_rows(difference):
 @rule(Remedy.OMIT_STEP)
 def time_at_which_an_arbiter_is_rejected(difference):
     """PostgreSQL computes the constants before it looks for an arbiter, and rejects a deferrable one only when a row reaches it."""
-    if difference.states[:1] == ("55000",) and "deferrable constraints as arbiters" in difference.ours.message:
+    if difference.states[:1] == ("55000",) and re.match("ON CONFLICT .* deferrable constraint", difference.ours.message):
         return not difference.step_has("^prepare")
     return difference.states[:1] == ("42P10",) and "ON CONFLICT" in difference.ours.message and is_row_error(difference.theirs)
 
@@ -74,6 +75,35 @@ def order_of_a_denied_call_and_an_error_in_a_row(difference):
 def order_of_a_missing_privilege_and_another_error(difference):
     """The statement would fail for another reason even with the privilege."""
     return "42501" in difference.states and all(state and state.startswith((*DEFINITION_ERRORS, "25001", "25006")) for state in difference.states)
+
+
+@rule(Remedy.NONE)
+def order_of_a_missing_privilege_and_an_invalid_constant(difference):
+    """PostgreSQL converts the constants of a statement before it checks the privileges."""
+    if difference.states[:1] != ("42501",) or not difference.ours.message.startswith("permission denied"):
+        return False
+    return (difference.theirs.state or "").startswith("22") or (is_row_error(difference.theirs) and "domain" in difference.theirs.message)
+
+
+@rule(Remedy.NONE)
+def order_of_a_denied_sequence_and_an_error_in_a_row(difference):
+    """FileStore computes the defaults of several rows before it checks the first one."""
+    return difference.states[:1] == ("42501",) and "denied for sequence" in difference.ours.message and is_row_error(difference.theirs)
+
+
+@rule(Remedy.NONE)
+def order_of_a_read_only_transaction_and_another_error(difference):
+    """The statement would fail for another reason even in a transaction that can write."""
+    is_invalid = all(state and state.startswith((*DEFINITION_ERRORS, "22", "25006")) for state in difference.states)
+    return "25006" in difference.states and is_invalid and difference.transaction_has("read only")
+
+
+@rule(Remedy.NONE)
+def order_of_a_changed_result_type_and_another_error(difference):
+    """PostgreSQL compares the result type of a prepared statement before it plans that again, and FileStore afterwards."""
+    if difference.states[1:] != ("0A000",) or "cached plan must not change result type" not in difference.theirs.message:
+        return False
+    return (difference.ours.state or "").startswith((*DEFINITION_ERRORS, "22"))
 
 
 @rule(Remedy.OMIT_STEP)
@@ -124,6 +154,12 @@ def owner_that_does_not_change(difference):
         return False
     *_, owner = difference.step.split()
     return owner == "admin" or any(re.search(rf"(role|owner to|owned by \S+ to) {owner}$", step) for step in difference.history[:-1])
+
+
+@rule(Remedy.OMIT_STEP)
+def revocation_that_reaches_the_system_columns(difference):
+    """PostgreSQL repeats a REVOKE for each column, and fails if the role's only privileges are those that columns lack, such as DELETE."""
+    return difference.states == (None, "42501") and difference.step_has("^revoke") and 'for column "tableoid"' in difference.theirs.message
 
 
 @rule(Remedy.OMIT_STEP)
@@ -227,7 +263,41 @@ def exclusion_at_the_end_of_the_statement(difference):
 @rule(Remedy.OMIT_STEP)
 def privileges_for_the_check_of_a_foreign_key(difference):
     """The check of a foreign key needs no privilege, whereas PostgreSQL runs it as an ordinary query (Docs/SQL.md)."""
-    return difference.states[1:] == ("42501",) and re.search(r'SQL statement "(SELECT 1 FROM .* FOR KEY SHARE OF x|SELECT fk\.)', difference.theirs.context)
+    query = r'(^|SQL statement ")(SELECT 1 FROM .* FOR KEY SHARE OF x|SELECT fk\.)'
+    return difference.states[1:] == ("42501",) and re.search(query, difference.theirs.context)
+
+
+@rule(Remedy.OMIT_STEP)
+def privileges_for_a_foreign_key_whose_column_changes(difference):
+    """A change of type keeps the key, whereas PostgreSQL creates it again, and needs the privileges for that (Docs/SQL.md)."""
+    if difference.states != (None, "42501") or not difference.step_has(r"^alter table .*alter column \w+ type") or difference.step_has("references"):
+        return False
+    denied = re.fullmatch(r"permission denied for (?:table|schema) (\w+)", difference.theirs.message)
+    is_other_object = bool(denied) and not difference.step_has(rf"\b{denied[1]}\b") and not difference.theirs.context.strip()
+    return is_other_object and difference.history_has(r"\breferences [\w.]*t\d")
+
+
+@rule(Remedy.OMIT_STEP)
+def stored_call_in_a_write_without_rows(difference):
+    """EXECUTE on the function of a table's expression is checked when it is called (Docs/Operating/Access-control.md)."""
+    if difference.states != (None, "42501") or "denied for function im" not in difference.theirs.message or difference.step_has(r"\bim\d"):
+        return False
+    is_stored = difference.history_has(r"^(create|alter) (temp |unlogged |unique )?(table|index|domain) .*\bim\d")
+    return is_stored and re.fullmatch("(INSERT 0|UPDATE|MERGE|COPY) 0", difference.ours.tag)
+
+
+@rule(Remedy.OMIT_STEP)
+def generated_column_in_a_replica_identity(difference):
+    """A published table with such an identity rejects updates and deletes (Docs/SQL/Publications.md)."""
+    if difference.states != ("42P10", None) or "which is in publication" not in difference.ours.message:
+        return False
+    return "replica identity has a generated column" in difference.ours.detail
+
+
+@rule(Remedy.OMIT_STEP)
+def merge_without_an_action_in_a_read_only_transaction(difference):
+    """MERGE counts as a write even if all its clauses are DO NOTHING (Docs/SQL.md)."""
+    return difference.states == ("25006", None) and difference.step_has("^merge") and not difference.step_has("then (insert|update|delete)")
 
 
 @rule(Remedy.OMIT_STEP)
@@ -336,6 +406,12 @@ def upsert_of_a_row_outside_the_view(difference):
 def row_api_call_that_a_trigger_cancels(difference):
     """Such a call fails, because it could not report what has happened (Docs/SQL/Triggers.md)."""
     return difference.states == ("invalid-argument", None) and "has cancelled the change" in difference.ours.message
+
+
+@rule(Remedy.OMIT_STEP)
+def row_locks_through_a_set_operation(difference):
+    """FOR UPDATE fails on a view with a set operation, for which PostgreSQL silently locks nothing (Docs/SQL.md)."""
+    return refuses(difference, "FOR SHARE with VALUES or a set operation") and difference.history_has(r"view .* (union|intersect|except) ")
 
 
 @rule(Remedy.OMIT_STEP)

@@ -24,10 +24,12 @@ def removal_needs_execute_on_an_index_function(difference):
     return difference.history_has(r"^create (unique )?index .*im\d") and difference.step_has(r"delete|update|^call|^execute|fn\d")
 
 
-@rule(Remedy.NONE)
+@rule(Remedy.OMIT_STEP)
 def two_columns_of_a_view_for_one_of_its_table(difference):
-    """An INSERT that names both fails as if it had named one twice."""
-    return difference.states == ("42701", "42601") and difference.step_has(r"insert into (\w+\.)?v\d")
+    """An INSERT that names both fails as if it had named one twice. PostgreSQL accepts it if one of them has only DEFAULT."""
+    if difference.states[:1] != ("42701",) or not difference.step_has(r"insert into (\w+\.)?v\d"):
+        return False
+    return difference.theirs.state == "42601" or difference.step_has(r"\bdefault\b")
 
 
 @rule(Remedy.END)
