@@ -125,7 +125,7 @@ package final class TemporarySchema {
     if !dropped.isEmpty { try drop(dropped.map(\.oid)) }
     let cleared = tables(with: .deleteRows)
     for table in cleared {
-      for (child, _) in transaction.catalog.references(to: table)
+      for child in Self.tables(referringToRowsOf: table, in: transaction.catalog)
       where !cleared.contains(where: { $0.oid == child.oid }) {
         throw SQLError(
           .featureNotSupported, "unsupported ON COMMIT and foreign key combination",
@@ -134,6 +134,19 @@ package final class TemporarySchema {
       emptied.formUnion(
         ([table.storage] + table.indexes.compactMap(\.storage)).compactMap { StorageName.parse($0)?.id })
     }
+  }
+
+  /// A foreign key to a partitioned table refers to the rows of its partitions, and one from such a table covers all of its partitions.
+  private static func tables(referringToRowsOf table: TableDescriptor, in catalog: CatalogSnapshot) -> [TableDescriptor]
+  {
+    var found: [TableDescriptor] = []
+    for referenced in [table] + catalog.stored.ancestors(of: table) {
+      for (child, _) in catalog.references(to: referenced) {
+        found.append(child)
+        if child.isPartitioned { found += catalog.stored.tables(below: child) }
+      }
+    }
+    return found
   }
 
   /// Frees unused storage. Returns whether the schema is still needed. A session of the row API serves many users, so it keeps nothing.

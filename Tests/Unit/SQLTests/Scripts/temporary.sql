@@ -247,3 +247,17 @@ select scratch(4)
 > 4
 select scratch(5)
 > 5
+
+-- ON COMMIT DELETE ROWS of a partition must not leave orphans, at either end of a foreign key.
+create temp table keyed (id int primary key) partition by list (id)
+> CREATE TABLE
+create temp table keyed_rest partition of keyed default on commit delete rows
+> CREATE TABLE
+create temp table referring (id int references keyed)
+> ERROR 0A000
+create temp table referring (id int references keyed) partition by list (id) on commit delete rows
+> CREATE TABLE
+create temp table referring_rest partition of referring default
+> ERROR 0A000
+create temp table referring_rest partition of referring default on commit delete rows
+> CREATE TABLE
