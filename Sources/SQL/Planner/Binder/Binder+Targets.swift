@@ -52,8 +52,15 @@ struct ModificationTarget {
   }
 
   /// Replaces the defaults of the base's columns with those of the named view. In an UPDATE, DEFAULT never means that of a relation below.
-  mutating func useDefaults(of view: ViewDescriptor, for event: TriggerEvent) {
-    for (column, output) in zip(view.columns, source.visible) where column.defaultValue != nil || event == .update {
+  /// As in PostgreSQL, a view's column also has the default of its domain.
+  mutating func useDefaults(of view: ViewDescriptor, for event: TriggerEvent, _ binder: Binder) {
+    for (column, output) in zip(view.columns, source.visible) {
+      guard column.defaultValue != nil || event == .update else {
+        if binder.domainDefault(of: column.type) != nil, let position = position(of: output) {
+          scan.table.columns[position].defaultValue = nil
+        }
+        continue
+      }
       guard let position = position(of: output) else {
         defaultError = SQLError(
           .featureNotSupported, "cannot insert into column \"\(column.name)\" of view \"\(view.name)\"")
@@ -173,7 +180,7 @@ extension Binder {
     if alias == nil { range.schema = names.catalog.schema(named.schema)?.name }
     target.source = BoundSource(source.plan, range)
     target.relations.append(.view(named))
-    target.useDefaults(of: named, for: event)
+    target.useDefaults(of: named, for: event, self)
     if named.isSecurityBarrier {
       target.source.plan = security.barrier(over: source.plan.filtered(by: target.conditions))
       target.securedConditions += exchange(&target.conditions, with: [])

@@ -100,3 +100,17 @@ do $$ begin execute 'create view restored as' || pg_get_viewdef('present'); end 
 update restored set n = 3 where key in (1, 5) returning *
 > 3|1|6|shelf
 > UPDATE 1
+
+-- A column of a view has the default of its domain, which precedes that of the table's column.
+create domain preset as int default 1
+> CREATE DOMAIN
+create table presets (a preset default 2, b preset default 2, c preset default 2, d int default 2)
+> CREATE TABLE
+create view some_presets as select a, b, d from presets
+> CREATE VIEW
+alter view some_presets alter b set default 3
+> ALTER VIEW
+insert into some_presets default values
+> INSERT 0 1
+select * from presets
+> 1|3|2|2
