@@ -16,6 +16,18 @@ def printed_constant_with_a_nested_modifier(difference):
     return re.sub(r'\.?0\b|[ "()\\]', "", str(difference.ours)) == re.sub(r'\.?0\b|[ "()\\]', "", str(difference.theirs))
 
 
+@rule(Remedy.END)
+def view_of_a_whole_row(difference):
+    """Such a view depends on all columns of the table, so none can get another type or be dropped without it (Docs/SQL/Views.md)."""
+    history = "\n".join(difference.history)
+    views = re.findall(r"^create .*view (?:\w+\.)?(\w+) .*to_jsonb\(x\)", history, re.MULTILINE)
+    if difference.symptom() == "catalog of relations, missing object":
+        return difference.theirs[0][0].split(".")[-1] in views and difference.history_has("drop (column|attribute) .*cascade")
+    is_refused = difference.states[:1] == ("0A000",) and "used by a view" in difference.ours.message
+    is_kept = difference.states == ("2BP01", None) and difference.step_has("drop (column|attribute)")
+    return bool(views) and (is_refused or is_kept)
+
+
 @rule(Remedy.OMIT_STEP)
 def removal_needs_execute_on_an_index_function(difference):
     """FileStore computes the index entries of a removed row, and checks the privilege as for any call (Docs/Operating/Access-control.md)."""
@@ -30,9 +42,3 @@ def two_columns_of_a_view_for_one_of_its_table(difference):
     if difference.states[:1] != ("42701",) or not difference.step_has(r"insert into (\w+\.)?v\d"):
         return False
     return difference.theirs.state == "42601" or difference.step_has(r"\bdefault\b")
-
-
-@rule(Remedy.END)
-def unlogged_partitioned_table(difference):
-    """SET UNLOGGED changes `relpersistence` of a partitioned table, for which PostgreSQL ignores it."""
-    return difference.symptom() == "catalog of relations, property 8" and difference.ours[0][1] == "p" and difference.ours[0][8].endswith("u")

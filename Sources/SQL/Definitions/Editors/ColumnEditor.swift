@@ -342,6 +342,7 @@ struct ColumnEditor {
       [Syntax.Option(name: "as", values: [column.type.name], location: -1)]
         + options.filter { $0.name != "sequence_name" })
     (sequence.column, sequence.owner) = (SequenceDescriptor.Owner(table: table.oid, column: column.id), table.owner)
+    if table.hints?[.persistence] != nil { sequence.isUnlogged = true }
     try editor.add(.sequence(sequence), as: .sequence(sequence))
     table.columns[position].defaultValue = StoredExpression(
       text: "nextval('\(sequence.oid)'::regclass)", objects: [sequence.oid])

@@ -27,7 +27,7 @@ struct HintEditor {
     let tag = try creator.run(creation)
     guard isNew else { return tag }
     try editor.refresh()
-    try store(changes, of: Syntax.Object(kind: .table, name: qualified))
+    try HintEditor(creator).store(changes, of: Syntax.Object(kind: .table, name: qualified))
     try TableOptions.apply(changes, toNew: qualified, editor)
     return tag
   }
@@ -171,16 +171,21 @@ struct HintEditor {
     guard !table.oid.isTemporary else {
       throw SQLError(.invalidTableDefinition, "cannot change logged status of temporary table \"\(table.name)\"")
     }
+    guard isLogged != (table.hints?[.persistence] == nil) else { return }
     guard isLogged || table.publications.isEmpty else {
       throw SQLError(
         .objectNotInPrerequisiteState, "table \"\(table.name)\" is in a publication, and cannot be unlogged")
     }
-    StorageHints.set(.persistence, to: isLogged ? nil : "u", in: &table.hints)
+    var changed = table
+    StorageHints.set(.persistence, to: isLogged ? nil : "u", in: &changed.hints)
     let catalog = editor.names.catalog
     for parent in table.foreignKeys.compactMap({ catalog.table($0.parent) }) {
-      try checkReference(from: table, to: parent)
+      try checkReference(from: changed, to: parent)
     }
-    for (child, _) in catalog.references(to: table) { try checkReference(from: child, to: table) }
+    for (child, _) in catalog.references(to: table) { try checkReference(from: child, to: changed) }
+    // As in PostgreSQL 15, a partitioned table keeps the persistence with which it was created.
+    guard !table.isPartitioned || editor.createsUnloggedTable else { return }
+    table = changed
     for sequence in catalog.sequences(ownedBy: table.oid) { try setLogged(isLogged, ofSequence: sequence.oid) }
   }
 

@@ -118,6 +118,34 @@ alter table hinted cluster on nothing
 > ERROR 42704
 create unlogged view v as select 1
 > ERROR 42601
+-- A new sequence of a column has the persistence of its table.
+create unlogged table numbered (a int not null)
+> CREATE TABLE
+alter table numbered add b serial, alter a add generated always as identity
+> ALTER TABLE
+select relname, relpersistence from pg_class where relname like 'numbered%' order by 1
+> numbered|u
+> numbered_a_seq|u
+> numbered_b_seq|u
+alter sequence numbered_b_seq set logged
+> ALTER SEQUENCE
+alter table numbered set unlogged
+> ALTER TABLE
+select relpersistence from pg_class where relname = 'numbered_b_seq'
+> p
+-- A partitioned table keeps the persistence with which it was created.
+create table divided (a serial) partition by list (a)
+> CREATE TABLE
+create unlogged table divided_too (a int) partition by list (a)
+> CREATE TABLE
+alter table divided set unlogged
+> ALTER TABLE
+alter table divided_too set logged
+> ALTER TABLE
+select relname, relpersistence from pg_class where relname like 'divided%' order by 1
+> divided|p
+> divided_a_seq|p
+> divided_too|u
 -- Sizes as text
 select pg_size_pretty(n), pg_size_pretty(-n::numeric) from unnest('{0,10239,10240,10485247,10485248,9223372036854775807}'::int8[]) n
 > 0 bytes|0 bytes
