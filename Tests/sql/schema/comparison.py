@@ -5,8 +5,8 @@ import itertools
 
 from connection import Result
 
-from . import integrity, state, steps
-from .differences import Difference, Found, Remedy
+from . import changes, integrity, state, steps
+from .differences import Difference, Found, Remedy, explanation
 
 FIRST_USER_OID = 16384
 
@@ -101,13 +101,13 @@ class _Run:
             compare_step(step)
             self._align_sequences()
             if self._slots and self._theirs.is_idle:
-                self._compare_sets("slot", *(slot.read() for slot in self._slots))
+                self._compare_slots()
 
     def _compare_statement(self, step):
         ours = outcome(self._ours, step)
         theirs = outcome(self._theirs, step)
         self._has_failed_since_alignment |= may_have_computed_rows(theirs)
-        if ours.state != theirs.state or self._ours.has_failed != self._theirs.has_failed:
+        if ours.state != theirs.state or (ours.state or "").startswith("XX") or self._ours.has_failed != self._theirs.has_failed:
             self._explain("outcome", ours, theirs)
         elif ours.state is None:
             if ours.tag != theirs.tag:
@@ -125,6 +125,12 @@ class _Run:
         # The row API has its own error codes.
         if (ours.state is None) != (theirs.state is None) or ours.state == "internal":
             self._explain("outcome", ours, theirs)
+
+    def _compare_slots(self):
+        """Compares each table by itself, so that a rule for one cannot hide the changes of another."""
+        ours, theirs = (changes.by_table(slot.read(), self._transaction) for slot in self._slots)
+        for table in sorted(ours.keys() | theirs.keys()):
+            self._compare_sets("slot", ours[table], theirs[table])
 
     def _align_sequences(self):
         """After a failed statement, gives PostgreSQL's sequences the values of FileStore's if a rule allows them to differ."""
@@ -145,7 +151,8 @@ class _Run:
         for part in theirs:
             only_ours, only_theirs = surplus(ours[part], theirs[part])
             for name in sorted({row[0] for row in only_ours + only_theirs}):
-                self._explain(f"catalog of {part}", *([row for row in rows if row[0] == name] for rows in (only_ours, only_theirs)))
+                named = ([row for row in rows if row[0] == name] for rows in (only_ours, only_theirs))
+                self._explain(f"catalog of {part}", *named, whole=(ours[part], theirs[part]))
         self._compare_sets("table contents", *(state.contents(*side) for side in sides))
         # Rows that equal PostgreSQL's need no check of their constraints.
         self._report(integrity.index_problems(*sides[0]))
@@ -164,12 +171,12 @@ class _Run:
     def _compare_sets(self, aspect, ours, theirs):
         only_ours, only_theirs = surplus(ours, theirs)
         if only_ours or only_theirs:
-            self._explain(aspect, only_ours, only_theirs)
+            self._explain(aspect, only_ours, only_theirs, whole=(ours, theirs))
 
-    def _explain(self, aspect, ours, theirs):
+    def _explain(self, aspect, ours, theirs, whole=((), ())):
         """Returns if the program can continue."""
-        difference = Difference(aspect, ours, theirs, list(self._history), list(self._transaction), self._postgres.observer.rows)
-        rule = next((rule for rule in self._rules if rule.applies(difference)), None)
+        difference = Difference(aspect, ours, theirs, list(self._history), list(self._transaction), self._postgres.observer.rows, whole)
+        rule = explanation(difference, self._rules)
         if rule is None:
             raise Found(difference)
         self._uses.add((rule, f"{difference.step}\n{difference.describe()}"))
@@ -179,4 +186,6 @@ class _Run:
             position = len(self._history) - 1
             if difference.states[:1] == (None,):
                 self._verify_accepted_step()
+            elif rule.remedy is Remedy.END:
+                self._report(self._filestore.damage())
             raise _Explained(rule.remedy, position)

@@ -26,6 +26,8 @@ class Difference:
     transaction: list = field(default_factory=list)
     # Returns the rows of a query on PostgreSQL's committed state. Only rules may call it, because the program then continues.
     ask: Callable | None = None
+    # All items that FileStore and PostgreSQL have shown, of which `ours` and `theirs` are parts. For a slot, those of one table.
+    whole: tuple = ((), ())
 
     @property
     def step(self):
@@ -35,6 +37,11 @@ class Difference:
     def states(self):
         """The SQLSTATEs of FileStore and PostgreSQL if these differ, with None for success. Otherwise an empty tuple."""
         return (self.ours.state, self.theirs.state) if self.aspect == "outcome" else ()
+
+    @property
+    def is_internal_error(self):
+        """Whether FileStore has reported an internal error or damaged data."""
+        return getattr(self.ours, "state", None) in ("XX000", "XX001", "XX002", "internal")
 
     def step_has(self, pattern):
         return re.search(pattern, self.step) is not None
@@ -107,6 +114,13 @@ class Rules(list):
             return applies
 
         return register
+
+
+def explanation(difference, rules):
+    """Returns the first rule that applies, or None. No rule can explain an internal error of FileStore."""
+    if difference.is_internal_error:
+        return None
+    return next((rule for rule in rules if rule.applies(difference)), None)
 
 
 class Found(Exception):

@@ -1,7 +1,9 @@
 """The differences from PostgreSQL that are not faults. Each is either documented, or left open by PostgreSQL itself."""
 
+import collections
 import re
 
+from .changes import inserts_all_rows, is_insertion, table_of
 from .differences import Remedy, Rules
 
 EXCUSES = Rules()
@@ -30,9 +32,20 @@ def order_of_errors_in_rows(difference):
     """The rows violate several rules, and the first error depends on the order of rows and checks."""
     if not difference.states or not is_row_error(difference.ours) or not is_row_error(difference.theirs):
         return False
-    # A policy must reject a single row before a conflict can reveal a hidden one.
-    is_single_row = difference.step_has("^insert .* values ") and not difference.step_has(r"\), \(")
-    return not (is_single_row and difference.states in (("23505", "42501"), ("23P01", "42501")))
+    if difference.theirs.state != "42501" or not difference.ours.state.startswith("23"):
+        return True
+    # A policy must reject a row before a constraint can reveal that row or a hidden one. So the errors must come from different rows.
+    is_before_policies = re.search("domain|no partition of relation|partition constraint", difference.ours.message)
+    return bool(is_before_policies) or may_write_several_rows(difference)
+
+
+def may_write_several_rows(difference):
+    """Returns False if the text of the step shows that it writes at most one row, or rows that get the same constants."""
+    if difference.step_has("^copy"):
+        return difference.step_has(r"/\*data [^*]*\|")
+    if difference.step_has(r"^insert into \S+ (as \w+ )?(\([^)]*\) )?(overriding \w+ value )?(default )?values|^merge .* using \(values"):
+        return difference.step_has(r"\), \(")
+    return not difference.step_has(r"^update \S+ set \w+ = [\w.']+ where id = \d+( /\*|$)")
 
 
 @rule(Remedy.OMIT_STEP)
@@ -111,8 +124,11 @@ def order_of_rows_under_a_unique_key(difference):
     """Uniqueness is checked after each row, so the outcome of an update of several rows depends on their order."""
     if set(difference.states) != {None, "23505"}:
         return False
-    if re.search(r"\bupdate\b|SQL function", difference.ours.context + difference.theirs.context, re.IGNORECASE):
-        return True
+    # An update that gives all of its rows the same constants has the same outcome in any order.
+    computed = r"\bupdate\b.* set .*(\w [-+*%] \w|\w\(|= \(|\b\w+ = (\w+\.)?([a-e]|id|key)\b.* where)"
+    context = difference.ours.context + difference.theirs.context
+    if re.search(r"\bupdate\b|SQL function", context, re.IGNORECASE):
+        return bool(re.search(computed, context)) or difference.history_has(f"^create .*(function|procedure) .*{computed}|on update cascade")
     tag = difference.ours.tag or difference.theirs.tag
     return difference.step_has(r"\bupdate\b|^execute") and tag not in ("UPDATE 0", "UPDATE 1", "MERGE 1", "INSERT 0 1")
 
@@ -135,8 +151,21 @@ def order_in_which_a_statement_numbers_rows(difference):
     """MERGE, UPDATE and the actions of foreign keys take the values of a sequence in the order of their plan."""
     if difference.aspect not in ("rows", "traces", "slot", "table contents") or not difference.history_has("serial|identity|nextval"):
         return False
-    ours, theirs = (sorted(re.findall(r"\w+", str(getattr(side, "rows", side)))) for side in (difference.ours, difference.theirs))
-    return ours == theirs and difference.history_has("^merge|= default|(update|delete) set default")
+    ours, theirs = ([str(item) for item in getattr(side, "rows", side)] for side in (difference.ours, difference.theirs))
+    return has_exchanged_numbers(ours, theirs) and difference.history_has("^merge|= default|(update|delete) set default")
+
+
+def has_exchanged_numbers(ours, theirs):
+    """Returns whether two lists of texts have the same numbers in each place, and are equal apart from those."""
+    number = r"(?<![\w.])-?\d+(?:\.\d+)?"
+
+    def shapes(texts):
+        return collections.Counter(re.sub(number, "#", text) for text in texts)
+
+    def places(texts):
+        return collections.Counter(place for text in texts for place in enumerate(re.findall(number, text)))
+
+    return shapes(ours) == shapes(theirs) and places(ours) == places(theirs)
 
 
 def has_same_columns(difference):
@@ -200,6 +229,108 @@ def outdated_bound_below_a_default_partition(difference):
     if set(difference.states) != {"23514", None} or "partition constraint" not in difference.ours.message + difference.theirs.message:
         return False
     return difference.history_has(" default partition by") or difference.history_has("attach partition .* default")
+
+
+@rule(Remedy.OMIT_STEP)
+def default_partition_beside_a_list_with_null(difference):
+    """ATTACH PARTITION in PostgreSQL 15 searches the default partition only for the null of such a list, and so strands its other rows."""
+    is_refused = difference.states[:1] == ("23514",) and "for default partition" in difference.ours.message
+    return is_refused and difference.step_has(r"attach partition \S+ for values in \((null, |.*, null\b)")
+
+
+@rule(Remedy.OMIT_STEP)
+def foreign_key_of_a_new_column_with_an_implicit_default(difference):
+    """PostgreSQL validates the key of a new column only if that has a DEFAULT clause. An identity or a domain's default then leaves orphans."""
+    if difference.states != ("23503", None):
+        return False
+    name = violated_constraint(difference)
+    return difference.step_has(rf"add column (if not exists )?\w+ (\w+ generated [a-z ]+ identity( \([^)]*\))?|(\w+\.)?y\d+)( not null| unique)* "
+                               rf"constraint {name} references")
+
+
+@rule(Remedy.OMIT_STEP)
+def invalid_foreign_key_in_a_row_that_is_written_twice(difference):
+    """PostgreSQL checks an unchanged key if the same transaction has written the row, and so finds an old orphan (Docs/SQL.md)."""
+    if difference.states != (None, "23503") or not difference.step_has("^update") or difference.theirs.context.strip():
+        return False
+    name = re.match(r'insert or update .* constraint "(\w+)"', difference.theirs.message)
+    history = "\n".join(difference.history)
+    declarations = re.findall(rf"constraint {name[1]} foreign key \(([^)]*)\).* not valid", history) if name else ()
+    if not declarations or not any(re.search(r"\bupdate\b", step) for step in difference.transaction[:-1]):
+        return False
+    columns = set(declarations[-1].split(", "))
+    for old, new in re.findall(r"rename column (\w+) to (\w+)", history[history.rindex(f"constraint {name[1]} foreign key"):]):
+        if old in columns:
+            columns.add(new)
+    assignments = difference.step.partition(" set ")[2].rsplit(" where ", 1)[0]
+    return columns.isdisjoint(re.findall(r"\w+", assignments))
+
+
+@rule(Remedy.END)
+def moved_rows_in_a_transition_table_of_merge(difference):
+    """PostgreSQL 15 also shows a row that MERGE moves to another partition to the statement triggers for INSERT and DELETE."""
+    if difference.aspect != "traces" or not difference.step_has("^merge .* then update") or not difference.history_has("partition by"):
+        return False
+    if len(difference.ours) != len(difference.theirs) or not all(re.search(" STATEMENT (INSERT|DELETE) .* rows", trace) for trace in difference.theirs):
+        return False
+    ours, theirs = ([re.split(r" (?=\{)", trace.strip()) for trace in traces] for traces in (difference.ours, difference.theirs))
+    return all(any(set(own) < set(other) for other in theirs) for own in ours)
+
+
+@rule(Remedy.END)
+def generated_name_of_a_copied_index(difference):
+    """PostgreSQL names a copy after the former names of renamed columns, and names a partition's index anew when a type changes (Docs/SQL.md)."""
+    if difference.aspect != "catalog of relations" or bool(difference.ours) == bool(difference.theirs):
+        return False
+    name, kind, *_ = (difference.ours or difference.theirs)[0]
+    ours, theirs = (collections.Counter(row[1:] for row in rows) for rows in difference.whole)
+    is_copied = difference.history_has("rename column") and difference.history_has(r"partition by|like .*including (indexes|all)")
+    is_rebuilt = difference.history_has("partition by") and difference.history_has(r"alter column \w+ type")
+    return kind in "iI" and ours == theirs and (is_copied or is_rebuilt)
+
+
+@rule(Remedy.END)
+def incomplete_index_after_a_change_of_a_type(difference):
+    """PostgreSQL creates the indexes of the column again, without their ONLY, and so gives them to all partitions."""
+    if difference.symptom() != "catalog of relations, missing object" or difference.theirs[0][1] not in "iI" or difference.theirs[0][3] != "t":
+        return False
+    return re.search(r"(index \w+ on only |alter table only [^\n]*(unique|primary key)).*alter column \w+ type", "\n".join(difference.history), re.DOTALL)
+
+
+@rule(Remedy.END)
+def adopted_key_with_another_timing(difference):
+    """PostgreSQL adopts a partition's key even if only that or only the parent's is deferrable. FileStore builds another (Docs/SQL/Partitioning.md)."""
+    if difference.symptom() != "catalog of relations, property 3" or difference.ours[0][1] not in "iI" or difference.ours[0][3] != "f":
+        return False
+    ours, theirs = difference.whole
+    return len(ours) > len(theirs) and difference.history_has("(unique|primary key) .*deferrable")
+
+
+@rule(Remedy.END)
+def inherited_check_after_a_change_of_a_type(difference):
+    """PostgreSQL creates the checks of the column again, and so a child's valid copy becomes NOT VALID like the parent's check."""
+    if difference.symptom() != "catalog of constraints, property 1 and 2" or not difference.history_has(r"alter column \w+ type"):
+        return False
+    _, ours, _, _, parents, *_ = difference.ours[0]
+    return ours.startswith("CHECK") and parents != "0" and difference.theirs[0][1] == f"{ours} NOT VALID"
+
+
+@rule(Remedy.NONE)
+def unlogged_partition_of_a_published_table(difference):
+    """PostgreSQL lists it in `pg_publication_tables`, although neither server publishes its changes."""
+    if difference.symptom() != "catalog of publications, missing object":
+        return False
+    _, table = difference.theirs[0][0].split()
+    return bool(difference.ask(f"select from pg_class where oid = '{table}'::regclass and relispartition and relpersistence = 'u'"))
+
+
+@rule(Remedy.END)
+def sequence_after_a_rollback_of_its_persistence(difference):
+    """PostgreSQL gives the sequence new storage, so the rollback also returns the values that were taken since. FileStore leaves a gap."""
+    if difference.symptom() != "catalog of sequences, property 7" or difference.ours[0][7] is None:
+        return False
+    has_gap = difference.theirs[0][7] is None or (int(difference.ours[0][7]) - int(difference.theirs[0][7])) * int(difference.ours[0][5]) > 0
+    return has_gap and re.search(r" set (un)?logged\n((?!commit\n).*\n)*rollback", "\n".join(difference.history))
 
 
 @rule(Remedy.END)
@@ -311,6 +442,41 @@ def invalid_foreign_key_under_a_new_primary_key(difference):
 def violated_constraint(difference):
     found = re.search(r'constraint "(\w+)"', difference.ours.message)
     return found and found[1]
+
+
+@rule(Remedy.OMIT_STEP)
+def trigger_that_updates_a_row_to_the_same_values(difference):
+    """Such an update does not count as a change of a row that the statement is about to change (Docs/SQL/Triggers.md)."""
+    if difference.states != (None, "27000") or difference.transaction_has("^savepoint"):
+        return False
+    updates = re.findall(r"returns trigger .* then update (?:only )?(\S+) set (\w+) = (\d+|'\w*'|null)(?: where|;)", "\n".join(difference.history))
+    return any(has_committed_value(difference, *update) for update in updates)
+
+
+def has_committed_value(difference, table, column, constant):
+    if not difference.ask(f"select from pg_attribute where attrelid = to_regclass('{table}') and attname = '{column}'"):
+        return False
+    return bool(difference.ask(f"select from {table} where {column}::text is not distinct from {constant}::text"))
+
+
+@rule(Remedy.END)
+def statement_trigger_of_a_cascade(difference):
+    """It fires once for each table and kind of change, and in PostgreSQL sometimes once for each level (Docs/SQL/Triggers.md)."""
+    if difference.aspect != "traces" or difference.ours or not difference.history_has("on (delete|update) (cascade|set)"):
+        return False
+    ours, _ = difference.whole
+    fired = {trace.partition(" as ")[0] for trace in ours}
+    return all(re.search(" STATEMENT (UPDATE|DELETE) [^{]*$", trace) and trace.partition(" as ")[0] in fired for trace in difference.theirs)
+
+
+@rule(Remedy.OMIT_STEP)
+def duplicate_that_an_after_trigger_removes(difference):
+    """Deferrable keys are checked before the statement's AFTER triggers, and in PostgreSQL between them (Docs/SQL/Triggers.md)."""
+    if difference.states not in (("23505", None), ("23P01", None)) or not difference.history_has("(unique|primary key|exclude) .*deferrable"):
+        return False
+    deferrable = difference.ask(f"select conrelid::regclass from pg_constraint where conname = '{violated_constraint(difference)}' and condeferrable")
+    removes = any(difference.history_has(rf"returns trigger .* then (delete from|update) (only )?{table}\b") for (table,) in deferrable)
+    return removes and difference.history_has(r"trigger \w+ after .* for each row .*tf\d")
 
 
 @rule(Remedy.OMIT_STEP)
@@ -447,10 +613,36 @@ def printed_form_of_an_expression(difference):
     """FileStore omits the cast from a domain to its base type, and qualifies the columns of a policy that has a subquery."""
     if not difference.aspect.startswith("catalog") or not difference.ours or not difference.theirs:
         return False
-    ours, theirs = (re.sub(r"\b[tv]\d+\.|(?<=\.\*\))::[\w.]+|[()]", "", str(rows)) for rows in (difference.ours, difference.theirs))
+    ours, theirs = (re.sub(r"\b[tv]\d+\.|(?<=\.\*\))::[\w.]+", "", str(rows)) for rows in (difference.ours, difference.theirs))
     if difference.history_has("create domain"):
-        ours, theirs = (re.sub(r"::(character varying|[\w.]+)(\[])?", "", text.replace('"', "").replace("'", "")) for text in (ours, theirs))
-    return ours == theirs
+        ours, theirs = (without_casts(text) for text in (ours, theirs))
+    return without_needless_parentheses(ours) == without_needless_parentheses(theirs)
+
+
+@rule(Remedy.NONE)
+def printed_list_of_a_detached_partition(difference):
+    """The check that DETACH CONCURRENTLY adds has `ARRAY[1, 2]` where PostgreSQL's has a constant array (Docs/SQL/Partitioning.md)."""
+    if difference.symptom() != "catalog of constraints, property 1" or not difference.history_has("detach partition .* concurrently"):
+        return False
+    ours, theirs = (re.sub(r"ARRAY|[][{} ]", "", without_casts(rows[0][1])) for rows in (difference.ours, difference.theirs))
+    return without_needless_parentheses(ours, operators="AND|OR") == without_needless_parentheses(theirs, operators="AND|OR")
+
+
+def without_casts(text):
+    """Also removes the quotes, which depend on the type of a constant."""
+    type_name = r"character varying|double precision|time(stamp)? with(out)? time zone|[\w.]+"
+    return re.sub(rf"::({type_name})(\([\d,]+\))?(\[])?", "", text.replace('"', "").replace("'", ""))
+
+
+def without_needless_parentheses(text, operators=r" ([-+*/%<>=|&@~]+|AND|OR|IS) |NOT "):
+    """Removes the parentheses that have no operator directly within them. The others, which show precedence, become angle quotes."""
+    while group := re.search(r"\(([^()]*)\)", text):
+        outermost = group[1]
+        while re.search("«[^«»]*»", outermost):
+            outermost = re.sub("«[^«»]*»", "", outermost)
+        replacement = f"«{group[1]}»" if re.search(operators, outermost) else group[1]
+        text = text[:group.start()] + replacement + text[group.end():]
+    return text
 
 
 @rule(Remedy.NONE)
@@ -474,15 +666,35 @@ def rewrite_and_write_in_one_transaction(difference):
     """The slot gets a truncation and all rows if a transaction rewrites a table and changes its rows (Docs/SQL/Replication-slots.md)."""
     if difference.aspect != "slot" or not difference.transaction_has(r"^alter (table|type)"):
         return False
-    reloaded = {table_of(change) for change in difference.ours if "TRUNCATE" in change}
-    return all(table_of(change) in reloaded for change in difference.ours + difference.theirs)
+    ours, _ = difference.whole
+    insertions = [change for change in ours if is_insertion(change)]
+    truncated = {table_of(change) for change in ours if ": TRUNCATE: " in change}
+    # A table that the transaction has created needs no truncation.
+    created = {table_of(change) for change in insertions if is_created(difference, change)}
+    tables = {table_of(change) for change in ours}
+    if not tables or tables != truncated | created or not all(is_insertion(change) or ": TRUNCATE: " in change for change in ours):
+        return False
+    is_test_decoding = difference.history_has("slot test_decoding")
+    return all(inserts_all_rows([change for change in insertions if table_of(change) == table], table, is_test_decoding, difference.ask) for table in tables)
+
+
+def is_created(difference, change):
+    return difference.transaction_has(rf"^create table (\w+\.)?{table_of(change).split('.')[-1]}\b")
+
+
+@rule(Remedy.NONE)
+def old_row_under_a_root_without_a_key(difference):
+    """If the root that is published lacks the replica identity of a partition, the whole old row serves as one (Docs/SQL/Publications.md)."""
+    if difference.aspect != "slot" or not difference.history_has("publish_via_partition_root"):
+        return False
+    return bool(difference.theirs) and sorted(change.replace(": ('O', ", ": ('K', ") for change in difference.ours) == sorted(difference.theirs)
 
 
 @rule(Remedy.NONE)
 def writes_before_a_table_is_published(difference):
     """The earlier writes of a transaction that publishes a table, or attaches it to a published one, can be sent too (Docs/SQL/Publications.md)."""
     write_then_publication = r"\b(insert|update|delete|merge|copy|execute|call|truncate|fn\d)\b.*(alter publication|attach partition|set schema)"
-    return difference.aspect == "slot" and re.search(write_then_publication, " ".join(difference.transaction))
+    return difference.aspect == "slot" and not difference.theirs and re.search(write_then_publication, " ".join(difference.transaction))
 
 
 @rule(Remedy.NONE)
@@ -517,10 +729,6 @@ def truncation_of_a_partitioned_table(difference):
     if difference.aspect != "slot" or difference.ours or not difference.history_has("slot test_decoding") or not difference.history_has("partition by"):
         return False
     return all("TRUNCATE" in change and kind_of_table(difference, change) in ("p", None) for change in difference.theirs)
-
-
-def table_of(change):
-    return change.partition(": ")[0].removeprefix("table ")
 
 
 def kind_of_table(difference, change):

@@ -8,7 +8,7 @@ import collections
 import time
 
 from . import integrity, ledger, state, steps
-from .differences import Difference, Found
+from .differences import Difference, Found, explanation
 
 # How long a step may run before the server is asked whether it waits for a lock.
 POLL_SECONDS = 0.02
@@ -134,7 +134,7 @@ class _Run:
 
     def _explain(self, aspect, evidence):
         difference = Difference(aspect, "\n".join([evidence, *self._transcript]), history=list(self._history))
-        rule = next((rule for rule in self._rules if rule.applies(difference)), None)
+        rule = explanation(difference, self._rules)
         if rule is None:
             raise Found(difference)
         self._uses.add((rule, difference.describe()))

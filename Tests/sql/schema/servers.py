@@ -6,6 +6,7 @@ import functools
 import itertools
 import json
 import os
+import re
 import subprocess
 from pathlib import Path
 
@@ -213,8 +214,12 @@ class FileStore(Server):
         done = subprocess.run([FSCLUSTER, "check", "--json", "--directory", self.cluster.path], capture_output=True, text=True, timeout=300)
         if not done.stdout:
             raise RuntimeError(f"fscluster check has failed: {done.stderr}")
+        result = json.loads(done.stdout)
         # Programs insert explicit keys without advancing the sequences.
-        return [(problem["kind"], json.dumps(problem)) for problem in json.loads(done.stdout)["problems"] if problem["kind"] != "sequence"]
+        problems = [problem for problem in result["problems"] if problem["kind"] != "sequence"]
+        # They also take away rights that the check needs. Any other reason for skipping an object can be an internal error.
+        problems += [note for note in result["notes"] if note["kind"] == "unchecked" and not re.search("would give role|permission denied", note["message"])]
+        return [(problem["kind"], json.dumps(problem)) for problem in problems]
 
     def last_words(self):
         """Returns the lines of the nodes' logs that explain a lost connection."""

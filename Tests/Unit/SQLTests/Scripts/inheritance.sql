@@ -587,3 +587,14 @@ select owner from parts order by 1
 > seat
 > town
 > village
+
+-- A foreign key between the tables of a hierarchy is checked after all of them have their new type.
+create table retyped (id bigint primary key)
+> CREATE TABLE
+create table retyped_child (foreign key (id) references retyped) inherits (retyped)
+> CREATE TABLE
+alter table retyped alter id type numeric
+> ALTER TABLE
+-- ONLY is no error if the column exists.
+alter table only retyped add column if not exists id int
+> ALTER TABLE
