@@ -307,6 +307,15 @@ def adopted_key_with_another_timing(difference):
 
 
 @rule(Remedy.END)
+def inherited_default_of_an_identity(difference):
+    """PostgreSQL stores the parent's default for a child's identity column too, and does not use it."""
+    if difference.symptom() != "catalog of columns, property 8":
+        return False
+    _, _, _, _, identity, _, _, parents, default, *_ = difference.ours[0]
+    return identity != "" and parents != "0" and default is None
+
+
+@rule(Remedy.END)
 def inherited_check_after_a_change_of_a_type(difference):
     """PostgreSQL creates the checks of the column again, and so a child's valid copy becomes NOT VALID like the parent's check."""
     if difference.symptom() != "catalog of constraints, property 1 and 2" or not difference.history_has(r"alter column \w+ type"):
