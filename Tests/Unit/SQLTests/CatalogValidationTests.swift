@@ -211,4 +211,15 @@ import Testing
     try fixture.change("t") { $0.columns[0].name = "renamed" }
     #expect(fixture.edit.affectedObjects(in: fixture.catalog).count == 21)
   }
+
+  @Test func aNewForeignKeyWritesEachReferencedPartitionOnce() throws {
+    let tables: [String] = [
+      "create table p (k int primary key) partition by list (k)", "create table p0 partition of p default",
+      "create table c (k int) partition by list (k)", "create table c0 partition of c for values in (0)",
+      "create table c1 partition of c for values in (1)",
+    ]
+    let before = try Fixture(tables).table("p0")
+    let after = try Fixture(tables + ["alter table c add foreign key (k) references p"]).table("p0")
+    #expect(after.revision == before.revision + 1)
+  }
 }

@@ -7,47 +7,73 @@ struct ForeignKeyReaction: CatalogReaction {
   let editor: SchemaEditor
   private var catalog: CatalogSnapshot { editor.names.catalog }
 
+  /// What a change means for one referenced table.
+  private struct ReferenceUpdate {
+    /// The tables that now have a foreign key of their own to it, and those that have none.
+    var referring: [OID] = []
+    var notReferring: Set<OID> = []
+    /// A partition's new copy of a key counts too.
+    var hasNewKey = false
+    var lock = SchemaLock.againstWriters
+  }
+
   /// A foreign key that has to be checked again, with the table that has it.
-  private struct Recheck {
+  private struct Recheck: Hashable {
     let key: OID
     let table: OID
     /// A change of type also concerns the transactions that only lock rows.
-    let lock: SchemaLock
+    let changesType: Bool
     let readsRows: Bool
   }
 
   func react(to change: CatalogChange) throws {
-    let created = Set(change.tables.filter { $0.old == nil }.map { $0.oid })
-    for table in change.tables { try updateReferencedTables(of: table, created: created) }
+    for (parent, update) in referenceUpdates(after: change) { try apply(update, to: parent) }
     var validated: Set<OID> = []
     for recheck in rechecks(after: change) { try run(recheck, validated: &validated) }
   }
 
   // MARK: - Referenced tables
 
-  /// Updates `referencedBy` in the tables to which a table refers, or has referred. The writers of a table that is referred to by a new
-  /// key read the catalog again, unless the change has `created` that table.
-  private func updateReferencedTables(of table: CatalogChange.Versions<TableDescriptor>, created: Set<OID>) throws {
-    let oldKeys = table.old?.foreignKeys ?? []
-    let newKeys = table.new?.foreignKeys ?? []
-    for parent in Set((oldKeys + newKeys).map { $0.parent }).sorted() {
-      let keys = newKeys.filter { $0.parent == parent }
-      let refers = keys.contains { $0.inheritedFrom == nil }
-      let referred = oldKeys.contains { $0.parent == parent && $0.inheritedFrom == nil }
-      let hasNewKey = keys.contains { key in
-        !oldKeys.contains { $0.oid == key.oid && $0.inheritedFrom == key.inheritedFrom }
+  /// Returns one update for each table that has gained or lost a key to it, sorted by OID. A table that the change has created has no
+  /// writers, so it needs one only if its `referencedBy` is wrong.
+  private func referenceUpdates(after change: CatalogChange) -> [(key: OID, value: ReferenceUpdate)] {
+    let created = Set(change.tables.filter { $0.old == nil }.map { $0.oid })
+    var updates: [OID: ReferenceUpdate] = [:]
+    for table in change.tables {
+      let oldKeys = table.old?.foreignKeys ?? []
+      let newKeys = table.new?.foreignKeys ?? []
+      for parent in Set((oldKeys + newKeys).map { $0.parent }).sorted() {
+        let keys = newKeys.filter { $0.parent == parent }
+        let refers = keys.contains { $0.inheritedFrom == nil }
+        let referred = oldKeys.contains { $0.parent == parent && $0.inheritedFrom == nil }
+        let hasNewKey = keys.contains { key in
+          !oldKeys.contains { $0.oid == key.oid && $0.inheritedFrom == key.inheritedFrom }
+        }
+        guard hasNewKey || refers != referred, let known = catalog.table(parent) else { continue }
+        guard !created.contains(parent) || known.referencedBy.contains(table.oid) != refers else { continue }
+        var update = updates.removeValue(forKey: parent) ?? ReferenceUpdate()
+        if refers { update.referring.append(table.oid) } else { update.notReferring.insert(table.oid) }
+        if hasNewKey { update.hasNewKey = true }
+        if keys.isEmpty { update.lock = .exclusive }
+        updates[parent] = update
       }
-      guard hasNewKey || refers != referred, let known = catalog.table(parent) else { continue }
-      let parentEditor = editor.locking(keys.isEmpty ? .exclusive : .againstWriters)
-      guard !created.contains(parent) || known.referencedBy.contains(table.oid) != refers else { continue }
-      try parentEditor.updateTable(parent) { referenced in
-        if !refers { referenced.referencedBy.removeAll { $0 == table.oid } }
-        if refers, !referenced.referencedBy.contains(table.oid) { referenced.referencedBy.append(table.oid) }
-        if hasNewKey { referenced.revision &+= 1 }
-      }
-      if hasNewKey, known.isPartitioned { try parentEditor.hierarchy.invalidateWriters(below: parent) }
-      try editor.refreshNames()
     }
+    return updates.sorted { $0.key < $1.key }
+  }
+
+  /// Updates a table's `referencedBy`. After a new key, its writers and those of its partitions read the catalog again.
+  private func apply(_ update: ReferenceUpdate, to parent: OID) throws {
+    let parentEditor = editor.locking(update.lock)
+    try parentEditor.updateTable(parent) { referenced in
+      let listed = Set(referenced.referencedBy)
+      referenced.referencedBy.removeAll(where: update.notReferring.contains)
+      referenced.referencedBy += update.referring.filter { !listed.contains($0) }
+      if update.hasNewKey { referenced.revision &+= 1 }
+    }
+    if update.hasNewKey, catalog.table(parent)?.isPartitioned == true {
+      try parentEditor.hierarchy.invalidateWriters(below: parent)
+    }
+    try editor.refreshNames()
   }
 
   // MARK: - Changed columns
@@ -65,27 +91,30 @@ struct ForeignKeyReaction: CatalogReaction {
       let retyped = new.columnsWithAnotherType(than: old)
       let changed = retyped + old.columns.map { $0.id }.filter { recomputed[new.oid]?.contains($0) == true }
       guard !changed.isEmpty else { continue }
-      let lock: SchemaLock = retyped.isEmpty ? .againstWriters : .exclusive
+      let changesType = !retyped.isEmpty
       let isRewritten = recomputed[new.oid] != nil
       for key in new.foreignKeys where key.columns.contains(where: changed.contains) {
         // The partitions of a partitioned table check their own copies.
-        found.append(Recheck(key: key.oid, table: new.oid, lock: lock, readsRows: isRewritten && !new.isPartitioned))
+        found.append(
+          Recheck(key: key.oid, table: new.oid, changesType: changesType, readsRows: isRewritten && !new.isPartitioned))
       }
       let names: [String] = new.columns.filter { changed.contains($0.id) }.map { $0.name }
       for referenced in [new] + catalog.stored.ancestors(of: new) {
         for (child, key) in catalog.references(to: referenced)
         where key.parentColumns.contains(where: { names.contains(referenced.column($0).name) }) {
-          found.append(Recheck(key: key.oid, table: child.oid, lock: lock, readsRows: isRewritten))
+          found.append(Recheck(key: key.oid, table: child.oid, changesType: changesType, readsRows: isRewritten))
         }
       }
     }
-    return found
+    // Each partition of a referenced table yields the same keys.
+    var seen: Set<Recheck> = []
+    return found.filter { seen.insert($0).inserted }
   }
 
   /// Throws 42804, 0A000 or 23503.
   private func run(_ recheck: Recheck, validated: inout Set<OID>) throws {
     guard !validated.contains(recheck.key) else { return }
-    let locker = editor.locking(recheck.lock)
+    let locker = editor.locking(recheck.changesType ? .exclusive : .againstWriters)
     let table = try locker.lockTable(recheck.table)
     try locker.hierarchy.lockPartitions(below: table.oid)
     guard let key = table.foreignKeys.first(where: { $0.oid == recheck.key }) else { return }
