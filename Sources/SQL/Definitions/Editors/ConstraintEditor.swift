@@ -232,7 +232,11 @@ struct ConstraintEditor {
         }
       } else if let position = table.foreignKeys.firstIndex(where: { $0.name == name }) {
         guard !exchange(&table.foreignKeys[position].isValidated, with: true) else { return }
-        try editor.rebuilder.validate(table.foreignKeys[position], of: table)
+        let key = table.foreignKeys[position]
+        guard let parent = editor.names.catalog.table(key.parent) else { throw SQLError.droppedConcurrently }
+        // An earlier action of the statement may have changed a type, which is otherwise checked only at its end.
+        try key.checkTypes(from: table, to: parent)
+        try editor.rebuilder.validate(key, of: table)
       } else {
         throw Self.wrongKind(name, in: table, "a foreign key or check")
       }

@@ -183,6 +183,8 @@ insert into e values (98)
 > ERROR 23503
 alter table e validate constraint e_x
 > ERROR 23503
+alter table e alter column x type text, validate constraint e_x
+> ERROR 42804
 delete from e where x = 99
 > DELETE 1
 alter table e validate constraint e_x
