@@ -38,6 +38,15 @@ import Testing
     #expect(replacesStorage("create publication p for table t; truncate t"))
   }
 
+  @Test func aLaterActionSeesANewForeignKeyToItsOwnTable() {
+    let results = node.run([
+      "create table t (k int, id int generated always as (k) stored unique, next int)",
+      "insert into t (k, next) values (1, 1)",
+      "alter table t add foreign key (next) references t (id), alter id set expression as (k + 1)",
+    ])
+    #expect(results.last == ["ERROR 23503"])
+  }
+
   @Test func onlyAValidatedCheckProvesThatAColumnHasNoNulls() {
     node.run([
       "create table t (a int check (a is not null and a > 0), b int, check (a is not null or b is not null))",

@@ -101,6 +101,20 @@ class Definitions(Case):
             self.assertEqual((self.indexes("indexed"), self.column("select reloptions from pg_class where relname = 'indexed'")),
                              (indexes, [options]), statement)
 
+    def test_a_statement_that_replaces_the_suitable_index_builds_no_other(self):
+        self.sql.execute(f"create table replaced (k int primary key, ends timestamptz constraint by_end unique) {EXPIRING}")
+        notices = []
+
+        def note(notice):
+            notices.append(notice.message_primary)
+
+        self.sql.add_notice_handler(note)
+        self.addCleanup(self.sql.remove_notice_handler, note)
+        self.sql.execute("alter table replaced drop constraint by_end, add check (k > 0), add constraint by_end unique (ends, k)")
+        self.assertEqual(notices, [])
+        self.sql.execute("alter table replaced drop constraint by_end")
+        self.assertEqual(notices, ['created index "replaced_ends_expiry_idx" for the expiry of rows in table "replaced"'])
+
     def test_a_dump_for_postgresql_has_only_the_index(self):
         self.sql.execute(f"create table dumped {COLUMNS} with (expiry_column = ends, fillfactor = 50, partition = hash, shards = 2)")
         # The node must not serve a dump from the rows that it has cached for the previous one.

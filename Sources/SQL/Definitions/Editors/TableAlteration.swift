@@ -64,8 +64,9 @@ struct TableAlteration {
 
   private func apply(_ change: Syntax.TableChange) throws {
     try propagation.run([change]) { try edit($0, by: change) }
-    // A later action can call a function, whose statements must obey the new constraint.
-    if case .addConstraint = change { try editor.runReactions() }
+    // A later action can look for the keys to the table, or to others of its hierarchy.
+    guard case .addConstraint(let constraint) = change, case .foreignKey(let key) = constraint.kind else { return }
+    if try table.isInHierarchy || editor.names.find(key.parent)?.identity.oid == table.oid { try editor.runReactions() }
   }
 
   /// Applies an action to one table.
