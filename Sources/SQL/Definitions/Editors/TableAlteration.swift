@@ -64,9 +64,8 @@ struct TableAlteration {
 
   private func apply(_ change: Syntax.TableChange) throws {
     try propagation.run([change]) { try edit($0, by: change) }
-    // A later action can look for the keys to the table, or to others of its hierarchy.
-    guard case .addConstraint(let constraint) = change, case .foreignKey(let key) = constraint.kind else { return }
-    if try table.isInHierarchy || editor.names.find(key.parent)?.identity.oid == table.oid { try editor.runReactions() }
+    // A later action can look for the keys to a table, or call a function that deletes referenced rows.
+    if case .addConstraint(let constraint) = change, case .foreignKey = constraint.kind { try editor.runReactions() }
   }
 
   /// Applies an action to one table.
