@@ -109,7 +109,6 @@ struct LikeClause {
     for original in source.allIndexes where syntax.includes(.indexes) {
       var index = try copier.copy(original, for: editor.lockTable(oid))
       index.comment = comment(original.comment)
-      index.constraintComment = comment(original.constraintComment)
       try editor.updateTable(oid) { try copier.add(index, to: &$0, isEmpty: true) }
     }
   }

@@ -39,3 +39,13 @@ drop table indexed cascade
 insert into d default values returning r
 > NULL
 > INSERT 0 1
+
+-- LIKE copies the comment of an index, but not that of its constraint.
+create table noted (id int constraint noted_key primary key)
+> CREATE TABLE
+comment on constraint noted_key on noted is 'note'
+> COMMENT
+create table renoted (like noted including all)
+> CREATE TABLE
+select obj_description(oid, 'pg_constraint') from pg_constraint where conrelid = 'renoted'::regclass
+> NULL
