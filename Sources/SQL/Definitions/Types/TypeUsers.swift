@@ -71,7 +71,8 @@ struct TypeUsers {
       guard user.depth <= UserType.depthMax else { throw Self.tooDeep }
       if cascades { try dropExpressionsWithoutField(of: oid) }
       do { try verify(oid, afterDrop: dropsField) } catch let error as SQLError where error.concernsDefinition {
-        guard cascades, catalog.relation(oid)?.definingView != nil else {
+        // The index of a materialized view can be in the way although its query is still valid.
+        guard cascades, error.state != .featureNotSupported, catalog.relation(oid)?.definingView != nil else {
           throw SQLError(
             dropsField && !cascades && error.state != .featureNotSupported
               ? .dependentObjectsStillExist : .featureNotSupported,
