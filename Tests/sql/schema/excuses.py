@@ -223,6 +223,15 @@ def foreign_key_to_a_detached_partition(difference):
     return re.search(rf"constraint {name} [^\n]*?references (\S+).* detach partition \1\b", "\n".join(difference.history), re.DOTALL)
 
 
+@rule(Remedy.END)
+def assigned_column_of_an_inherited_foreign_key(difference):
+    """PostgreSQL 15 gives a partition's copy the parent's column numbers after ON DELETE SET, so its definition can name another column."""
+    if difference.symptom() != "catalog of constraints, property 1" or difference.ours[0][5] != "t":
+        return False
+    ours, theirs = ([re.sub(r"(ON DELETE SET \w+) \(.*?\)", r"\1", row[1]) for row in rows] for rows in (difference.ours, difference.theirs))
+    return ours == theirs
+
+
 @rule(Remedy.OMIT_STEP)
 def outdated_bound_below_a_default_partition(difference):
     """A session of PostgreSQL keeps the old constraint of a default partition's partitions when its parent gets or loses another one."""
@@ -689,6 +698,19 @@ def rewrite_and_write_in_one_transaction(difference):
 
 def is_created(difference, change):
     return difference.transaction_has(rf"^create table (\w+\.)?{table_of(change).split('.')[-1]}\b")
+
+
+@rule(Remedy.NONE)
+def old_row_under_a_root_with_another_identity(difference):
+    """The old row has the columns of the root's replica identity, and not those of the partition's (Docs/SQL/Publications.md)."""
+    if difference.aspect != "slot" or not difference.history_has("publish_via_partition_root") or not difference.history_has("replica identity full"):
+        return False
+    ours, theirs = (sorted(re.findall(r"'[^']*'|None|[^ ,()]+", change) for change in changes) for changes in (difference.ours, difference.theirs))
+    if len(ours) != len(theirs) or any(len(our) != len(their) or "'K'" not in our for our, their in zip(ours, theirs)):
+        return False
+    # Only a value of the old row, which precedes 'N', may be missing.
+    return all(own == other or own == "None" and "'N'" not in our[:place]
+               for our, their in zip(ours, theirs) for place, (own, other) in enumerate(zip(our, their)))
 
 
 @rule(Remedy.NONE)

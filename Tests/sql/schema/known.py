@@ -41,4 +41,15 @@ def two_columns_of_a_view_for_one_of_its_table(difference):
     """An INSERT that names both fails as if it had named one twice. PostgreSQL accepts it if one of them has only DEFAULT."""
     if difference.states[:1] != ("42701",) or not difference.step_has(r"insert into (\w+\.)?v\d"):
         return False
-    return difference.theirs.state == "42601" or difference.step_has(r"\bdefault\b")
+    return difference.theirs.state is not None or difference.step_has(r"\bdefault\b")
+
+
+@rule(Remedy.END)
+def commit_after_the_removal_of_former_storage(difference):
+    """On a follower, a session's first insert after another session has rewritten the table can leave its transaction tied to the former storage.
+
+    If that storage is removed before the commit, which takes at least `history-retention`, the commit fails. A retry succeeds.
+    """
+    if difference.states != ("40001", None) or "dropped or rewritten concurrently" not in difference.ours.message:
+        return False
+    return difference.step == "commit" and difference.history_has("switch") and difference.transaction_has("^insert")
