@@ -770,7 +770,9 @@ class BadInput(Case):
             self.fails("invalid-argument", self.client.call, "POST", "/v1/transactions", body)
         for body in (b"{", b"[]"):
             self.fails("invalid-json", self.client.call, "POST", "/v1/transactions", body)
-        self.assertEqual(database.transactions(), {})
+        # The list can also have a short transaction of the nodes' background work.
+        listed = database.transactions()
+        database.wait(lambda: not listed.keys() & database.transactions().keys(), "no transaction has been left open", seconds=10)
         transaction = self.client.begin()
         path = f"/v1/transactions/{transaction.id}"
         self.all_fail(400, "invalid-argument", [

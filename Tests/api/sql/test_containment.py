@@ -290,7 +290,8 @@ class OtherInterfaces(Case):
         transaction.commit()
 
     def test_background_work_continues_after_its_trap(self):
-        self.start()
+        # An unchanged policy is otherwise confirmed by a direct call, which has no reply.
+        self.start(FS_TEST_CONSTANTS="direct-calls=0")
         received = []
         listener = self.connect()
         listener.add_notify_handler(received.append)
