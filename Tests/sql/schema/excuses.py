@@ -352,6 +352,16 @@ def sequence_after_a_rollback_of_its_persistence(difference):
 
 
 @rule(Remedy.END)
+def trigger_on_a_generated_column_in_an_upsert(difference):
+    """In INSERT … ON CONFLICT DO UPDATE, PostgreSQL 15 counts every generated column as updated, and so fires the triggers for UPDATE OF it."""
+    if difference.aspect != "traces" or difference.ours or not difference.step_has("on conflict .*do update"):
+        return False
+    generated = "|".join(re.findall(r"(\w+) \w+ generated always as \(", " ".join(difference.history)))
+    watches = (rf"trigger {trace.split()[0]} .*update of [\w, ]*\b({generated})\b" for trace in difference.theirs)
+    return bool(generated) and all(" UPDATE " in trace for trace in difference.theirs) and all(map(difference.history_has, watches))
+
+
+@rule(Remedy.END)
 def generated_value_in_a_trigger(difference):
     """A BEFORE trigger must not read a generated column of NEW. PostgreSQL also omits it from a transition table if it has converted the row."""
     if difference.aspect != "traces" or not all(re.search(" BEFORE ROW UPDATE |STATEMENT INSERT .* new rows .*null", trace) for trace in difference.theirs):
@@ -379,6 +389,15 @@ def domain_of_a_column_that_copy_omits(difference):
 def internal_error_in_postgresql(difference):
     """There is nothing to compare with."""
     return difference.states[1:] == ("XX000",) and difference.ours.state != "XX000"
+
+
+# -- limits of the tester
+
+
+@rule(Remedy.END)
+def outdated_equivalent_of_a_call(difference):
+    """The statement for a call of the row API names the columns that the generator has seen. An omitted step can have renamed one."""
+    return difference.states == (None, "42703") and difference.step_has(r"^/\*api ")
 
 
 # -- documented behavior
@@ -726,6 +745,15 @@ def writes_before_a_table_is_published(difference):
     """The earlier writes of a transaction that publishes a table, or attaches it to a published one, can be sent too (Docs/SQL/Publications.md)."""
     write_then_publication = r"\b(insert|update|delete|merge|copy|execute|call|truncate|fn\d)\b.*(alter publication|attach partition|set schema)"
     return difference.aspect == "slot" and not difference.theirs and re.search(write_then_publication, " ".join(difference.transaction))
+
+
+@rule(Remedy.NONE)
+def deletion_of_a_row_that_was_inserted_before_its_table_was_published(difference):
+    """Such a transaction has net effects, and this row has none. The consumer has never got it (Docs/SQL/Publications.md)."""
+    if difference.aspect != "slot" or difference.ours or not all(": D: " in change for change in difference.theirs):
+        return False
+    names = {table_of(change).split(".")[-1] for change in difference.theirs}
+    return all(re.search(rf"insert into (\w+\.)?{name}\b.*alter publication .*delete from", " ".join(difference.transaction)) for name in names)
 
 
 @rule(Remedy.NONE)
