@@ -231,3 +231,39 @@ package enum TransferReason: Equatable, Sendable {
   /// For the system shard: the other node uses more timestamps.
   case mostWrites
 }
+
+/// A request to the other cluster. The driver answers with `NodeEvent.linkReplied`, or not at all.
+package struct LinkSend: Sendable {
+  package let id: UInt64
+  /// Its endpoints are in the order in which this node should use them.
+  package let peer: LinkRecord.Peer
+  /// An encoded `LinkRequest`, for `LinkCall.peer`.
+  package let payload: [UInt8]
+  package let timeout: Nanoseconds
+}
+
+/// A request to the standby or to the witness. The driver answers with `NodeEvent.failoverReplied`, or not at all. It must not
+/// queue the request behind those of the link, or behind one to the other site.
+package struct FailoverSend: Sendable {
+  package enum Message: Sendable {
+    case renew(LinkRecord.Peer, LeaseCall)
+    /// A linearizable get and a conditional put of the row API, with the row as JSON. Without an etag, there must be no row.
+    case read(FailoverRecord.Witness, key: String)
+    case write(FailoverRecord.Witness, key: String, row: [UInt8], replacing: Timestamp?)
+  }
+
+  package let id: UInt64
+  package let message: Message
+
+  /// Leaves time for a second request before the lease expires.
+  package static let timeout = Nanoseconds.seconds(2)
+}
+
+/// A report that the driver has to produce. It replies with `NodeEvent.diagnosticAnswered`, in this turn or a later one.
+package struct DiagnosticQuery: Equatable, Sendable {
+  /// The node that waits for the report, and its number for the request.
+  let requester: NodeID
+  let id: UInt64
+  package let kind: DiagnosticRequest.Kind
+  package let argument: [UInt8]
+}

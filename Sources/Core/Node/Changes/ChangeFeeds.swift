@@ -19,29 +19,6 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// The limits and intervals of change feeds on one node.
-package struct ChangeSettings: Sendable {
-  /// How long the consumer of a feed without a subscription may be away and still resume.
-  package var retention = Nanoseconds.seconds(300)
-  /// The size of one shard's change index, beyond which its oldest changes are removed even if they are needed.
-  package var retainedBytesMax: UInt64 = 1 << 30
-  /// The time between the rounds of a feed that is up to date, and between the checkpoints of an idle one.
-  package var pollInterval = Nanoseconds.milliseconds(50)
-  package var checkpointInterval = Nanoseconds.seconds(1)
-  /// The entries that one shard contributes to a round, unless they have the same timestamp.
-  package var roundEntries = 8_000
-  package var pageBytes = 256 << 10
-  /// The size of one response to a standby, and the time for it.
-  package var linkPageBytes = 2 << 20
-  package var linkTimeout = Nanoseconds.seconds(10)
-  /// After this time, a switchover that has not finished is rolled back.
-  package var switchoverTimeout = Nanoseconds.seconds(30)
-
-  package init() {}
-
-  var renewalInterval: Nanoseconds { Nanoseconds(retention.rawValue / 4) }
-}
-
 /// Serves the calls of change feeds.
 ///
 /// It keeps only caches. A feed's state is its cursor, which the caller holds between pages.
@@ -522,11 +499,5 @@ extension FeedCursor.Round {
   /// Returns the timestamp with the time of the first mark that is not earlier.
   fileprivate func mark(at timestamp: Timestamp) -> TimeMark {
     TimeMark(timestamp, marks[min(marks.partition { $0.timestamp >= timestamp }, marks.count - 1)].time)
-  }
-}
-
-extension Problem {
-  static func subscriptionExists(_ name: String) -> Problem {
-    Problem(.subscriptionExists, "A bookmark named \(name) already exists. Drop it, or choose another name.")
   }
 }

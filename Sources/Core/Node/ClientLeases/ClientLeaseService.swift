@@ -116,7 +116,7 @@ final class ClientLeaseService {
   // MARK: - Requests
 
   /// Executes a call that has been routed to this leader.
-  func handle(_ handle: RequestHandle, _ request: PendingRequest, _ call: ClientLeaseCall, at replica: Replica) {
+  func handle(_ handle: RequestHandle, _ request: RoutedRequest, _ call: ClientLeaseCall, at replica: Replica) {
     guard lane.settings.servesSQLTables else {
       return router.finish(handle, Reply(Problem(.notSupported, "Leases need an SQL session.")))
     }

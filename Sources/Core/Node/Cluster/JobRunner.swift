@@ -194,7 +194,7 @@ final class JobRunner {
     if let command {
       let timeout = job.kind == .leader ? LeadershipTransfer.plannedTime : .seconds(2)
       router.admit(
-        PendingRequest(
+        RoutedRequest(
           origin: .job(job.id, lane.system.raft.term), deadline: lane.now + timeout,
           shard: replicaSet.shard(of: command),
           operation: command, stage: .waitingForLeader))
@@ -461,5 +461,12 @@ final class JobRunner {
 
   func checkInvariants() {
     precondition(jobs.idlePause >= JobWork.idleInterval, "the idle pause has a lower bound")
+  }
+}
+
+extension Job {
+  /// The job's shards and nodes, for log messages.
+  var subject: String {
+    (shards.map { "shard \($0.rawValue)" } + members.map(\.node.description)).joined(separator: " ")
   }
 }

@@ -14,13 +14,6 @@ import FSTables
 // a node that lost its data can rejoin under the same name and replace its old incarnation. A removed node keeps its
 // record, with its last incarnation, so that it can be notified of the removal.
 
-/// The target voters of a shard. The leader works towards them only while the command keeps being renewed.
-struct Move {
-  let voters: [Member]
-  var until = Instant.zero
-  var hasOffered = false
-}
-
 /// Adds and removes nodes, admits joining nodes, and moves a user shard to the voters that a job has chosen.
 ///
 /// It owns the move in `Replica.membership`.
@@ -318,9 +311,6 @@ final class Membership {
 }
 
 extension Problem {
-  static let removed = Problem(
-    .notReady, "This node was removed from the cluster. Stop it, and try another node.", retry: .elsewhere)
-
   fileprivate init(_ rejection: MemberChangeError) {
     switch rejection {
     case .notLeader, .notReady:

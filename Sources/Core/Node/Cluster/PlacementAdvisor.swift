@@ -426,3 +426,27 @@ final class PlacementAdvisor {
     precondition(verdict?.until ?? .never >= leadingSince, "a cached verdict belongs to the current leadership")
   }
 }
+
+extension NodeView.State {
+  /// The name of the state in the API.
+  var name: String {
+    switch self {
+    case .up: "up"
+    case .suspect: "suspect"
+    case .degraded: "degraded"
+    case .drained: "drained"
+    case .down: "down"
+    case .dead: "dead"
+    }
+  }
+
+  var text: String {
+    switch self {
+    case .up: "up"
+    case .suspect: "up, but has been down repeatedly"
+    case .degraded: "low on disk space, slow or shutting down"
+    case .drained: "drained"
+    case .down, .dead: "down"
+    }
+  }
+}

@@ -14,7 +14,7 @@ import FSTables
 // indexes, and their catalogs have different tables under the same IDs.
 
 /// This process's record of the recovery that started the node's generation.
-struct Recovery {
+struct RecoveryState {
   var survivors: [Member] = []
   var hasPendingShards = false
 }
@@ -29,7 +29,7 @@ final class QuorumRecovery {
   private let raftDriver: RaftDriver
   private let lifecycle: ShardLifecycle
 
-  private(set) var recovery = Recovery()
+  private(set) var recovery = RecoveryState()
 
   init(lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, raftDriver: RaftDriver, lifecycle: ShardLifecycle) {
     self.lane = lane
@@ -55,7 +55,7 @@ final class QuorumRecovery {
 
   func beginRecovery(_ generation: Generation, _ survivors: [Member]) {
     lane.effects.notices.append(.recoveryBegan(generation, survivors: survivors.map(\.node).filter(\.isHost)))
-    recovery = Recovery(survivors: survivors, hasPendingShards: true)
+    recovery = RecoveryState(survivors: survivors, hasPendingShards: true)
     enter(generation)
     // Another survivor may start a shard's election before `recoverTables` runs here. The replica would then no longer be unused.
     for replica in replicaSet.replicas where hasLostAllMembers(replica) {

@@ -44,7 +44,7 @@ final class ReshardingAdmission {
   }
 
   /// Handles a job's request on the shard's leader.
-  func execute(_ command: SplitMergeCommand, _ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+  func execute(_ command: SplitMergeCommand, _ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) {
     if let problem = obstacleToCopy(for: command, replica) { return router.finish(handle, Reply(problem)) }
     let checked: SplitMergeCommand
     do throws(Rejection) { checked = try placementAdvisor.checked(command, replica) } catch {

@@ -2,7 +2,6 @@ import FSAPI
 import FSJournal
 import FSPlacement
 import FSPrimitives
-import FSRaft
 import FSSchema
 import FSStore
 import FSTables
@@ -381,25 +380,5 @@ final class ShardLifecycle {
 
   func checkInvariants(of replica: Replica) {
     precondition(logs[replica.shard] == nil, "a replica has taken over its recovered log")
-  }
-}
-
-extension TableID {
-  /// Creates the table ID with the same number as `shard`. A table's first shard has the table's number.
-  init(of shard: ShardID) { self.init(UInt32(truncatingIfNeeded: shard.rawValue)) }
-}
-
-extension ReplicaRecord {
-  /// Returns the initial record of a new shard on a node that has applied the shard's creation.
-  static func bootstrap(_ shardRecord: ShardRecord, _ catalog: Catalog, _ settings: NodeSettings) -> ReplicaRecord {
-    let (me, initialVoters) = (settings.me, shardRecord.initialVoters.map(Member.init))
-    var totals = ShardTotals(retainsHistory: shardRecord.startsEmpty && settings.historyRetention > .zero)
-    totals.changes.isCapturing = shardRecord.startsEmpty && catalog.placement(shardRecord.table)?.isCaptured == true
-    var record = ReplicaRecord(
-      appliedIndex: .zero, appliedTerm: .zero, totals: totals, configurationIndex: .zero,
-      configuration: initialVoters.contains(me) ? Configuration(voters: initialVoters) : .unknown,
-      hardState: HardState())
-    record.isPlaceholder = !shardRecord.startsEmpty
-    return record
   }
 }

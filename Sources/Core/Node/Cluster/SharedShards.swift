@@ -77,7 +77,7 @@ final class SharedShards {
       return resume(replica.shard, after: BulkPacer.retryInterval)
     }
     router.admit(
-      PendingRequest(
+      RoutedRequest(
         origin: .sharing(replica.shard), deadline: lane.now + .seconds(2), shard: replica.shard,
         operation: .shardAdmin(replica.shard, .sharedTable(command)), stage: .waitingForLeader))
   }

@@ -56,7 +56,7 @@ final class TableDropper {
 
   private func close(_ number: ShardID, by command: ShardAdminCommand, in shard: ShardID) {
     router.admit(
-      PendingRequest(
+      RoutedRequest(
         origin: .closing(number), deadline: lane.now + .seconds(10), shard: shard,
         operation: .shardAdmin(shard, command), stage: .waitingForLeader))
   }

@@ -134,3 +134,8 @@ extension ShardID {
   /// The shard that stores the catalog.
   static var system: ShardID { ShardID(1) }
 }
+
+extension TableID {
+  /// Creates the table ID with the same number as `shard`. A table's first shard has the table's number.
+  init(of shard: ShardID) { self.init(UInt32(truncatingIfNeeded: shard.rawValue)) }
+}

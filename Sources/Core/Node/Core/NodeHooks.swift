@@ -20,11 +20,11 @@ protocol NodeHooks: AnyObject {
   // MARK: From RequestRouter
 
   /// Offers a new request before it enters the request table. Returns true if the request was taken.
-  func serveAtOnce(_ replica: Replica, _ request: PendingRequest) -> Bool
+  func serveAtOnce(_ replica: Replica, _ request: RoutedRequest) -> Bool
   /// Executes a request that has been routed to this node.
-  func dispatch(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest)
+  func dispatch(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest)
   /// Offers a request that is about to be forwarded to the leader. Returns true if a replica of this node takes it.
-  func readFromReplica(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) -> Bool
+  func readFromReplica(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) -> Bool
   /// Holds the calls of the row API that the driver's SQL engine serves.
   var sqlTables: SQLTableRequests { get }
   /// Delivers the reply to a request that a component has made.
@@ -50,7 +50,7 @@ protocol NodeHooks: AnyObject {
   // MARK: From ReadPath, WritePath and Proposer
 
   /// A read barrier has confirmed that the catalog is current for this write.
-  func writeConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest)
+  func writeConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest)
   /// Returns the reply to a query about jobs.
   func listJobs(_ query: JobQuery) -> Reply
   /// Encodes a write that is not about rows into `Lane.commands`.

@@ -192,3 +192,10 @@ struct SizeSurvey {
   var unmeasured: [TableID] = []
   var largest: (table: TableID, bytes: UInt64)?
 }
+
+/// The target voters of a shard. The leader works towards them only while the command keeps being renewed.
+struct Move {
+  let voters: [Member]
+  var until = Instant.zero
+  var hasOffered = false
+}

@@ -3,19 +3,6 @@ import FSEncoding
 import FSPrimitives
 import FSTables
 
-/// A request to the other cluster. The driver answers with `NodeEvent.linkReplied`, or not at all.
-package struct LinkSend: Sendable {
-  package let id: UInt64
-  /// Its endpoints are in the order in which this node should use them.
-  package let peer: LinkRecord.Peer
-  /// An encoded `LinkRequest`, for `LinkCall.peer`.
-  package let payload: [UInt8]
-  package let timeout: Nanoseconds
-
-  /// The requests that a driver has to keep in flight: the pulls, a measurement of the backlog, and one of an ended session.
-  package static let inFlightMax = RoundQueue.requestsMax + 2
-}
-
 /// A response of the other cluster.
 struct LinkPage {
   var response: LinkResponse
@@ -96,4 +83,9 @@ extension LinkRecord.Peer {
     rotated.endpoints = Array(endpoints[first...] + endpoints[..<first])
     return rotated
   }
+}
+
+extension LinkSend {
+  /// The requests that a driver has to keep in flight: the pulls, a measurement of the backlog, and one of an ended session.
+  package static let inFlightMax = RoundQueue.requestsMax + 2
 }

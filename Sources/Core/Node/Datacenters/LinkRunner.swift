@@ -133,8 +133,3 @@ final class LinkRunner {
     }
   }
 }
-
-extension TransactionID {
-  /// Reads the progress of a standby. Unlike a transaction, it may do so at an unchecked timestamp from a client.
-  static let linkProgressReader = TransactionID(begin: .zero + 1, coordinator: NodeID(1), user: LinkRecord.subscription)
-}

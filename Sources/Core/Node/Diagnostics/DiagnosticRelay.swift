@@ -1,15 +1,6 @@
 import FSAPI
 import FSPrimitives
 
-/// A report that the driver has to produce. It replies with `NodeEvent.diagnosticAnswered`, in this turn or a later one.
-package struct DiagnosticQuery: Equatable, Sendable {
-  /// The node that waits for the report, and its number for the request.
-  let requester: NodeID
-  let id: UInt64
-  package let kind: DiagnosticRequest.Kind
-  package let argument: [UInt8]
-}
-
 /// Passes diagnostic requests to the drivers of this node and its peers, and collects their replies.
 ///
 /// It uses neither Raft nor the disk, so it works without a quorum and on a node that has failed. Only the requesting node

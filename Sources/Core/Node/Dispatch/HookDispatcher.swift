@@ -93,14 +93,14 @@ final class HookDispatcher: NodeHooks {
 
   func peerFellSilent(_ node: NodeID) { raftDriver.notifyGroups(of: node) { .silent($0) } }
 
-  func serveAtOnce(_ replica: Replica, _ request: PendingRequest) -> Bool { readPath.serveAtOnce(replica, request) }
+  func serveAtOnce(_ replica: Replica, _ request: RoutedRequest) -> Bool { readPath.serveAtOnce(replica, request) }
 
-  func dispatch(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+  func dispatch(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) {
     guard lane.tracer.isActive else { return requestDispatcher.runHere(replica, handle, request) }
     lane.tracer.within(handle) { requestDispatcher.runHere(replica, handle, request) }
   }
 
-  func readFromReplica(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) -> Bool {
+  func readFromReplica(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) -> Bool {
     replicaReader.take(handle, request, at: replica)
   }
 
@@ -173,7 +173,7 @@ final class HookDispatcher: NodeHooks {
 
   func journalDrained() { checkpointer.resumeCheckpointIfLogDurable() }
 
-  func writeConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+  func writeConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) {
     requestDispatcher.writeConfirmed(replica, handle, request)
   }
 

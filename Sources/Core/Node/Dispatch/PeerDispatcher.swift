@@ -290,7 +290,7 @@ final class PeerDispatcher {
       return router.deliver(origin, reply)
     }
     let remaining = min(remaining, lane.settings.limits.deadlineMax)
-    var request = PendingRequest(
+    var request = RoutedRequest(
       origin: origin, deadline: lane.now + remaining, shard: shard, operation: operation, stage: .waitingForLeader)
     (request.mayForward, request.responseBytesMax) = (!replica.isLeader, responseBytesMax)
     if case .scoped(.storage, let read) = operation, read.isTableRead {

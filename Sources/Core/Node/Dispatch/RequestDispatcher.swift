@@ -62,7 +62,7 @@ final class RequestDispatcher {
   }
 
   /// Executes a request on this node, which leads the shard unless any node can serve the operation.
-  func runHere(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+  func runHere(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) {
     switch request.operation {
     case .clusterStatus, .nodesStatus, .recover: return statusCollector.startStatusRound(handle)
     case .diagnostics(let wanted): return diagnostics.start(handle, wanted, deadline: request.deadline)
@@ -190,20 +190,20 @@ final class RequestDispatcher {
   }
 
   /// Plans a membership request on the leader, once the node directory is known to be current.
-  private func planMembers(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+  private func planMembers(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) {
     guard replica.canRead(at: lane.now) else { return readPath.read(replica, handle) }
     if !handleMembershipRequest(replica, handle, request) { writePath.plan(replica, handle, request) }
   }
 
   /// Continues a write for which a read barrier has confirmed that the catalog is current.
-  func writeConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+  func writeConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) {
     if handleMembershipRequest(replica, handle, request) { return }
     if case .pinSnapshot = request.operation, !request.isPrepared { return historyGC.holdTables(handle, request) }
     writePath.planConfirmed(replica, handle, request)
   }
 
   /// Handles the membership and job parts of a request. Returns true if no further planning is needed.
-  private func handleMembershipRequest(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) -> Bool {
+  private func handleMembershipRequest(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) -> Bool {
     switch request.operation {
     case .changeMembers(let change): membership.changeMembers(replica, handle, change)
     case .job(let command):

@@ -2,23 +2,6 @@ import FSAPI
 import FSPrimitives
 import FSTables
 
-/// A request to the standby or to the witness. The driver answers with `NodeEvent.failoverReplied`, or not at all. It must not
-/// queue the request behind those of the link, or behind one to the other site.
-package struct FailoverSend: Sendable {
-  package enum Message: Sendable {
-    case renew(LinkRecord.Peer, LeaseCall)
-    /// A linearizable get and a conditional put of the row API, with the row as JSON. Without an etag, there must be no row.
-    case read(FailoverRecord.Witness, key: String)
-    case write(FailoverRecord.Witness, key: String, row: [UInt8], replacing: Timestamp?)
-  }
-
-  package let id: UInt64
-  package let message: Message
-
-  /// Leaves time for a second request before the lease expires.
-  package static let timeout = Nanoseconds.seconds(2)
-}
-
 /// A version of the witness's record.
 struct WitnessRow {
   let record: WitnessRecord

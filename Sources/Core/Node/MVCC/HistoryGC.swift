@@ -44,13 +44,13 @@ final class HistoryGC {
   }
 
   /// Makes every user shard retain versions, which is the first step of pinning a snapshot.
-  func holdTables(_ handle: RequestHandle, _ request: PendingRequest) {
+  func holdTables(_ handle: RequestHandle, _ request: RoutedRequest) {
     let shards = lane.catalog.servingShards.filter { lane.catalog.placement($0.table)?.droppedAt == nil }
     router.setStage(.waitingForParts(shards.count), of: handle)
     guard !shards.isEmpty else { return resume(handle) }
     for shard in shards {
       router.admit(
-        PendingRequest(
+        RoutedRequest(
           origin: .whole(handle), deadline: request.deadline, shard: shard.id,
           operation: .shardAdmin(shard.id, .hold(milliseconds: holdMilliseconds, epoch: shard.span.epoch)),
           stage: .waitingForLeader))

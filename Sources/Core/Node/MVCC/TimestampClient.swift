@@ -245,7 +245,7 @@ final class TimestampClient {
         number: number, count: count, sentAt: lane.now,
         reads: exchange(&reads, with: []).map { TimestampGrant.Read(handle: $0) }))
     router.admit(
-      PendingRequest(
+      RoutedRequest(
         origin: .timestamps(number), deadline: lane.now + .seconds(2), shard: system.shard,
         operation: .takeTimestamps(UInt32(count)),
         stage: .waitingForLeader))

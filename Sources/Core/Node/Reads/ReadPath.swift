@@ -60,7 +60,7 @@ final class ReadPath {
   /// Serves a read without entering it in the request table. Returns false if it waits for the budget, a page is missing, a staged batch is
   /// partly written, a transaction is in the way, the rows are in another shard, or the table is gone or fenced. A session
   /// may then have to serve it.
-  private func serveNow(_ replica: Replica, _ request: PendingRequest) -> Bool {
+  private func serveNow(_ replica: Replica, _ request: RoutedRequest) -> Bool {
     guard !replica.apply.isInBatch, !budget.defers(read: request.operation, at: replica) else { return false }
     if mayHaveFences(replica), request.fenceRejection(by: replica.machine, lane.catalog) != nil { return false }
     var partial = PartialRead()
@@ -86,7 +86,7 @@ final class ReadPath {
 
   /// Counts a new request towards the shard's load, and serves it immediately if it is a read that need not wait.
   /// Returns false if the router has to queue the request.
-  func serveAtOnce(_ replica: Replica, _ request: PendingRequest) -> Bool {
+  func serveAtOnce(_ replica: Replica, _ request: RoutedRequest) -> Bool {
     if case .follower(let read) = request.operation, replica.isReadable, read.isRowRead {
       admitFollowerRead(replica, request)
       return true
@@ -104,7 +104,7 @@ final class ReadPath {
 
   /// Returns whether the read's timestamp is newer than the applied state, so that commands at or before it may still
   /// arrive.
-  private func needsTimestampCheck(_ replica: Replica, _ request: PendingRequest) -> Bool {
+  private func needsTimestampCheck(_ replica: Replica, _ request: RoutedRequest) -> Bool {
     let timestamp: Timestamp?
     switch request.operation {
     case .snapshot(let snapshot, _): timestamp = snapshot
@@ -120,7 +120,7 @@ final class ReadPath {
   }
 
   /// See `Catalog.arrival(of:)`.
-  @inline(never) private func arrival(ofTableIn request: PendingRequest) -> Timestamp? {
+  @inline(never) private func arrival(ofTableIn request: RoutedRequest) -> Timestamp? {
     lane.catalog.table(of: request.operation).flatMap { lane.catalog.arrival(of: $0.id) }
   }
 
@@ -202,7 +202,7 @@ final class ReadPath {
   }
 
   /// Handles a read whose result depends on the outcome of a prepared transaction.
-  private func wait(for blocker: Blocker, _ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+  private func wait(for blocker: Blocker, _ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) {
     switch request.operation {
     case .follower(let read): router.gather(handle, request, nil) { _ in read }
     case .snapshot, .shard: lane.hooks.waitForIntents(replica, handle, blocker)
@@ -418,7 +418,7 @@ final class ReadPath {
   }
 
   /// Executes a read of the row API on a follower that has applied a read index. Returns nil if the leader has to decide.
-  func replyAtFollower(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) throws(PageMissing)
+  func replyAtFollower(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) throws(PageMissing)
     -> Reply?
   {
     guard !replica.machine.isClosed, !needsTimestampCheck(replica, request),
@@ -439,7 +439,7 @@ final class ReadPath {
   // MARK: - Follower reads
 
   /// Serves a follower read immediately if possible, and otherwise queues it.
-  private func admitFollowerRead(_ replica: Replica, _ request: PendingRequest) {
+  private func admitFollowerRead(_ replica: Replica, _ request: RoutedRequest) {
     if replica.lacksState { return router.deliver(request.origin, Reply(.restoring(leader: replica.leaderName))) }
     requestFreshness(replica)
     if !router.isBeingDropped(replica, request), staleness(of: replica) != nil,
@@ -468,7 +468,7 @@ final class ReadPath {
 
   /// Returns whether a replica may not have applied all of a standby's copy of the table. Only a shared shard can have been
   /// found fresh before the table arrived, because only reads of its other tables probe the leader that early.
-  private func mayHavePartialCopy(_ replica: Replica, _ request: PendingRequest) -> Bool {
+  private func mayHavePartialCopy(_ replica: Replica, _ request: RoutedRequest) -> Bool {
     lane.catalog.wasLinked && replica.machine.isShared && arrival(ofTableIn: request) ?? .zero > replica.latestVersion
   }
 
@@ -480,7 +480,7 @@ final class ReadPath {
   func requestFreshness(_ replica: Replica) {
     guard replica.reads.freshness.beginProbe(lane.now) else { return }
     router.admit(
-      PendingRequest(
+      RoutedRequest(
         origin: .freshness(replica.shard, sentAt: lane.now), deadline: lane.now + .seconds(2), shard: replica.shard,
         operation: .latestVersion, stage: .waitingForLeader))
   }
@@ -509,7 +509,7 @@ final class ReadPath {
   ///
   /// A transaction's timestamp comes from the oracle, or its coordinator has checked that it is earlier than one that does. Any other
   /// may be in the future, so only a new timestamp from the oracle can be closed for it. A local oracle costs nothing, and closes more.
-  @inline(never) private func closeTimestamp(of request: PendingRequest, _ replica: Replica, _ handle: RequestHandle) {
+  @inline(never) private func closeTimestamp(of request: RoutedRequest, _ replica: Replica, _ handle: RequestHandle) {
     let issued: Timestamp?
     switch request.operation {
     case .shard(let shardRequest) where shardRequest.transaction != .linkProgressReader:
@@ -594,4 +594,9 @@ extension Operation {
     default: false
     }
   }
+}
+
+extension TransactionID {
+  /// Reads the progress of a standby. Unlike a transaction, it may do so at an unchecked timestamp from a client.
+  static let linkProgressReader = TransactionID(begin: .zero + 1, coordinator: NodeID(1), user: LinkRecord.subscription)
 }

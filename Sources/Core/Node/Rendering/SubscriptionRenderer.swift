@@ -58,3 +58,9 @@ struct SubscriptionRenderer {
     return json.finish()
   }
 }
+
+extension Problem {
+  static func subscriptionExists(_ name: String) -> Problem {
+    Problem(.subscriptionExists, "A bookmark named \(name) already exists. Drop it, or choose another name.")
+  }
+}

@@ -69,7 +69,7 @@ final class ReplicaReader {
   // MARK: - Admission
 
   /// Takes a request that is about to be forwarded to the leader of the replica's shard. Returns false if it must be.
-  func take(_ handle: RequestHandle, _ request: PendingRequest, at replica: Replica) -> Bool {
+  func take(_ handle: RequestHandle, _ request: RoutedRequest, at replica: Replica) -> Bool {
     guard request.replicaRead == .untried else {
       if request.replicaRead == .waitingForPage { noteDeclined(handle) }
       return false
@@ -103,7 +103,7 @@ final class ReplicaReader {
   }
 
   /// Returns nil if only the leader serves the request.
-  private func need(of request: PendingRequest, at replica: Replica) -> Need? {
+  private func need(of request: RoutedRequest, at replica: Replica) -> Need? {
     guard case .shard(let read) = request.operation else {
       guard request.operation.readsRowsOfOneTable else { return nil }
       // Only the leader can tell whether a client's timestamp is in the future. An older one needs the read index for the fences.
@@ -126,7 +126,7 @@ final class ReplicaReader {
   }
 
   /// Forwards a client's read to the lane of this node that has the replica. Returns false if there is none.
-  private func passToOtherLane(_ handle: RequestHandle, _ request: PendingRequest, of replica: Replica) -> Bool {
+  private func passToOtherLane(_ handle: RequestHandle, _ request: RoutedRequest, of replica: Replica) -> Bool {
     let me = lane.settings.me.node
     guard case .client = request.origin, request.operation.readsRowsOfOneTable, replicaSet.offersReads(replica),
       replica.leader?.host != me.host, let member = replica.member(on: me.host), member != me,
@@ -188,7 +188,7 @@ final class ReplicaReader {
     }
   }
 
-  private func noteServed(_ request: PendingRequest, at replica: Replica) {
+  private func noteServed(_ request: RoutedRequest, at replica: Replica) {
     lane.statistics.reads += 1
     activity.countReplicaRead(replica, request.operation)
   }

@@ -33,7 +33,7 @@ final class WritePath {
 
   /// Encodes a write and adds it to this turn's batch. An encoding error is returned only once the catalog is known to
   /// be current.
-  func plan(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+  func plan(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) {
     if replica.raft.isTransferring { return router.setStage(.waitingForLeader, of: handle) }
     if !proposer.staged.isEmpty, proposer.waitsToStage(handle, request.operation) { return }
     do throws(Rejection) {
@@ -47,7 +47,7 @@ final class WritePath {
   }
 
   /// Like `plan`, after the catalog has been confirmed as current, so that an encoding error is final.
-  func planConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+  func planConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: RoutedRequest) {
     do throws(Rejection) {
       try encode(replica, request.operation)
       proposer.append(replica, handle)
@@ -144,7 +144,7 @@ final class WritePath {
     }
   }
 
-  private func shardCommandReply(_ request: PendingRequest) -> Reply {
+  private func shardCommandReply(_ request: RoutedRequest) -> Reply {
     guard let replica = replicaSet.replica(request.shard) else { return Reply(.noQuorum) }
     if case .shardAdmin(_, .hold(_, let epoch)) = request.operation, epoch != replica.machine.span.epoch {
       return Reply(Problem(.conflict, "A shard is being split or merged."))

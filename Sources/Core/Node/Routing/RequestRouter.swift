@@ -77,7 +77,7 @@ final class RequestRouter {
   func accept(_ request: Request) {
     lane.statistics.requests += 1
     let deadline = min(request.deadline, lane.now + lane.settings.limits.deadlineMax)
-    let pending = PendingRequest(
+    let pending = RoutedRequest(
       origin: .client(request.id), deadline: deadline, shard: replicaSet.shard(of: request.operation),
       operation: request.operation, stage: .waitingForLeader, isDirect: request.isDirect,
       responseBytesMax: request.responseBytesMax)
@@ -86,7 +86,7 @@ final class RequestRouter {
   }
 
   /// Admits a request, and traces it as a child of `parent` unless that is nil.
-  func admit(_ request: PendingRequest, under parent: SpanContext?) {
+  func admit(_ request: RoutedRequest, under parent: SpanContext?) {
     if let parent {
       tracer.begin(request, RequestTrace(parent: parent, receivedAt: lane.now), lane.catalog, at: lane.now)
     }
@@ -94,7 +94,7 @@ final class RequestRouter {
   }
 
   /// Serves a request immediately if possible, and otherwise queues and routes it.
-  func admit(_ request: PendingRequest) {
+  func admit(_ request: RoutedRequest) {
     lane.noteWork()
     if let problem = rejection(of: request) { return deliver(request.origin, Reply(problem)) }
     switch request.origin {
@@ -113,7 +113,7 @@ final class RequestRouter {
   }
 
   /// Adds a request to the table and starts its deadline. If the table is full, rejects the request and returns nil.
-  func enqueue(_ request: PendingRequest) -> RequestHandle? {
+  func enqueue(_ request: RoutedRequest) -> RequestHandle? {
     lane.noteWork()
     guard let handle = requests.insert(request) else {
       lane.statistics.overloaded += 1
@@ -129,7 +129,7 @@ final class RequestRouter {
 
   /// Returns whether the request's table is being dropped. The request must then wait: the name may already belong to a
   /// new table that this node does not know, and it must not be reported as missing before the shard is gone.
-  func isBeingDropped(_ replica: Replica, _ request: PendingRequest) -> Bool {
+  func isBeingDropped(_ replica: Replica, _ request: RoutedRequest) -> Bool {
     guard replica !== system else {
       let catalog = lane.catalog
       guard !catalog.dropping.isEmpty || !catalog.retained.isEmpty, let name = request.operation.table else {
@@ -141,11 +141,11 @@ final class RequestRouter {
   }
 
   /// Returns false if the request was routed to the system shard but its table has since become known.
-  func isHere(_ request: PendingRequest) -> Bool {
+  func isHere(_ request: RoutedRequest) -> Bool {
     request.shard != system.shard || replicaSet.shard(of: request.operation) == system.shard
   }
 
-  private func rejection(of request: PendingRequest) -> Problem? {
+  private func rejection(of request: RoutedRequest) -> Problem? {
     var leader: String? { (replicaSet.replica(request.shard) ?? system).leaderName }
     if let fault = lane.fault, !request.operation.isNodeLevel { return .failed(fault.text) }
     if lane.isClosing, !request.operation.isNodeLevel { return .draining(leader: leader) }
@@ -168,7 +168,7 @@ final class RequestRouter {
 
   /// Returns whether a node that has left the system shard still serves the request. It may lead user shards until they
   /// have moved.
-  private func isServedAfterRemoval(_ request: PendingRequest) -> Bool {
+  private func isServedAfterRemoval(_ request: RoutedRequest) -> Bool {
     request.origin.isTimestampRequest || replicaSet.replica(request.shard)?.isLeader == true
   }
 
@@ -179,7 +179,7 @@ final class RequestRouter {
   }
 
   /// Like `route`, for a caller that has the table's entry at hand. Copying it from the table is expensive.
-  private func route(_ handle: RequestHandle, _ request: PendingRequest) {
+  private func route(_ handle: RequestHandle, _ request: RoutedRequest) {
     if request.operation.isCoordinated { return lane.hooks.dispatch(system, handle, request) }
     if request.shard == system.shard || replicaSet.replica(request.shard)?.machine.isClosed ?? true {
       // The table may have been created or dropped since the request was last routed.
@@ -194,7 +194,7 @@ final class RequestRouter {
     routeToItsShard(handle, request)
   }
 
-  private func routeToItsShard(_ handle: RequestHandle, _ request: PendingRequest) {
+  private func routeToItsShard(_ handle: RequestHandle, _ request: RoutedRequest) {
     // The table may have arrived since the request was admitted.
     if lane.catalog.wasLinked, let problem = lane.catalog.arrivalRejection(of: request.operation) {
       return finish(handle, Reply(problem))
@@ -236,26 +236,26 @@ final class RequestRouter {
   }
 
   /// Another lane of this node gets slightly less time, so that its definite reply replaces an unknown outcome.
-  private func remainingTime(of request: PendingRequest, at target: NodeID) -> Nanoseconds {
+  private func remainingTime(of request: RoutedRequest, at target: NodeID) -> Nanoseconds {
     let left = (request.deadline - lane.now).rawValue
     return Nanoseconds(target.host == lane.settings.me.node.host ? left - min(left / 4, 100_000_000) : left)
   }
 
   /// Hands a request to a flow on this node, so that nothing that happens to its shard reroutes it. Returns nil if the
   /// request has finished.
-  func detach(_ handle: RequestHandle) -> PendingRequest? {
+  func detach(_ handle: RequestHandle) -> RoutedRequest? {
     requests.move(handle, to: system.shard)
     setStage(.coordinating(mayTakeEffect: false), of: handle)
     return requests[handle]
   }
 
   /// Routes a detached request again, as another form of its operation.
-  func route(_ handle: RequestHandle, as operation: Operation, _ rewrite: PendingRequest.Rewrites) {
+  func route(_ handle: RequestHandle, as operation: Operation, _ rewrite: RoutedRequest.Rewrites) {
     requests.setOperation(operation, of: handle, rewrite)
     route(handle)
   }
 
-  func forward(_ handle: RequestHandle, _ request: PendingRequest, to leader: NodeID) {
+  func forward(_ handle: RequestHandle, _ request: RoutedRequest, to leader: NodeID) {
     let bytes = requests.byteCount(of: handle) ?? request.operation.byteCount
     if bytes > lane.settings.limits.smallForwardBytes, !request.origin.isInternal,
       !routing.window(to: leader, bytesMax: lane.settings.limits.forwardWindowBytes).acquire(
@@ -400,7 +400,7 @@ final class RequestRouter {
   // MARK: Scatter-gather reads
 
   /// Starts a lookup that spans several shards or tables. Returns false for any other request.
-  private func scatter(_ handle: RequestHandle, _ request: PendingRequest) -> Bool {
+  private func scatter(_ handle: RequestHandle, _ request: RoutedRequest) -> Bool {
     if case .peer = request.origin, request.operation.lookups == nil { return false }
     guard let lookup = DividedLookup(request.operation, lane.catalog) else { return false }
     // Unless the read names a timestamp or accepts stale rows, all parts need the same one.
@@ -413,7 +413,7 @@ final class RequestRouter {
   }
 
   func gather(
-    _ handle: RequestHandle, _ request: PendingRequest, _ lookup: DividedLookup?, _ operation: (Int) -> Operation
+    _ handle: RequestHandle, _ request: RoutedRequest, _ lookup: DividedLookup?, _ operation: (Int) -> Operation
   ) {
     let count = lookup?.parts.count ?? 1
     routing.gatherings[handle] = Gathering(lookup, at: lane.now)
@@ -424,7 +424,7 @@ final class RequestRouter {
     for number in 0..<count where requests[handle] != nil {
       let part = operation(number)
       admit(
-        PendingRequest(
+        RoutedRequest(
           origin: .part(of: handle, number), deadline: request.deadline, shard: replicaSet.shard(of: part),
           operation: part, stage: .waitingForLeader, rewrites: request.readsStorage ? .removedStorageScope : [],
           responseBytesMax: partBytesMax), under: tracer.context(of: handle))
@@ -517,4 +517,9 @@ final class RequestRouter {
     precondition(
       requests.count > 0 || requests.bytes == 0 && requests.partialBytes == 0, "an empty table holds no bytes")
   }
+}
+
+extension Problem {
+  static let removed = Problem(
+    .notReady, "This node was removed from the cluster. Stop it, and try another node.", retry: .elsewhere)
 }

@@ -108,7 +108,7 @@ enum RequestStage: Equatable {
   }
 }
 
-struct PendingRequest {
+struct RoutedRequest {
   /// How the operation differs from the one that the client has sent.
   struct Rewrites: OptionSet {
     let rawValue: UInt8
@@ -158,7 +158,7 @@ struct RequestHandle: Hashable, Sendable {
 struct RequestTable {
   private struct Slot {
     var generation: UInt64
-    var request: PendingRequest?
+    var request: RoutedRequest?
     /// The size of the request's operation.
     var bytes = 0
     /// The output of a read that waits. It is not part of the request, because appending to it would copy all of it while a
@@ -186,7 +186,7 @@ struct RequestTable {
   }
 
   /// Inserts a request, or returns nil if the table is full.
-  mutating func insert(_ request: PendingRequest) -> RequestHandle? {
+  mutating func insert(_ request: RoutedRequest) -> RequestHandle? {
     let size = request.operation.byteCount
     // Client requests depend on internal ones, so the few internal requests have their own allowance.
     let isInternal = request.origin.isInternal
@@ -212,7 +212,7 @@ struct RequestTable {
   }
 
   /// The request, or nil if it has finished.
-  subscript(handle: RequestHandle) -> PendingRequest? { holds(handle) ? slots[handle.slot].request : nil }
+  subscript(handle: RequestHandle) -> RoutedRequest? { holds(handle) ? slots[handle.slot].request : nil }
 
   /// Like `self[handle]?.origin`, without copying the request.
   func origin(of handle: RequestHandle) -> Origin? { holds(handle) ? slots[handle.slot].request?.origin : nil }
@@ -251,7 +251,7 @@ struct RequestTable {
   }
 
   /// Replaces the operation with one of the same size.
-  mutating func setOperation(_ operation: Operation, of handle: RequestHandle, _ rewrite: PendingRequest.Rewrites) {
+  mutating func setOperation(_ operation: Operation, of handle: RequestHandle, _ rewrite: RoutedRequest.Rewrites) {
     guard holds(handle) else { return }
     precondition(operation.byteCount == self[handle]?.operation.byteCount, "a request's size does not change")
     slots[handle.slot].request?.operation = operation
@@ -282,7 +282,7 @@ struct RequestTable {
     slots[handle.slot].request?.deadline = deadline
   }
 
-  mutating func remove(_ handle: RequestHandle) -> PendingRequest? {
+  mutating func remove(_ handle: RequestHandle) -> RoutedRequest? {
     guard holds(handle), let request = slots[handle.slot].request.take() else { return nil }
     slots[handle.slot].generation &+= 1
     free.append(handle.slot)
@@ -293,7 +293,7 @@ struct RequestTable {
   }
 
   /// Returns the handles of all matching requests, in slot order. Scans every slot, so use it only for rare events.
-  func handles(where matches: (PendingRequest) -> Bool) -> [RequestHandle] {
+  func handles(where matches: (RoutedRequest) -> Bool) -> [RequestHandle] {
     var found: [RequestHandle] = []
     for (index, slot) in slots.enumerated() {
       if let request = slot.request, matches(request) {

@@ -39,7 +39,7 @@ final class RequestTerminator {
     }
   }
 
-  private func expired(_ request: PendingRequest, executed: Bool) -> Problem {
+  private func expired(_ request: RoutedRequest, executed: Bool) -> Problem {
     if request.stage == .waitingForLeader { return .noQuorum }
     if request.stage == .waitingForLock {
       return Problem(

@@ -79,7 +79,7 @@ final class Rerouter {
   }
 
   /// Resends a forwarded request whose reply may never arrive. Returns false if it has no idempotency key.
-  func maybeResend(_ handle: RequestHandle, _ request: PendingRequest) -> Bool {
+  func maybeResend(_ handle: RequestHandle, _ request: RoutedRequest) -> Bool {
     guard case .idempotent = request.operation else { return false }
     router.setResent(handle)
     router.setStage(.waitingForLeader, of: handle)

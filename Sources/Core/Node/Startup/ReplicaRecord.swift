@@ -179,3 +179,18 @@ package struct ReplicaRecord: Equatable, Sendable {
     return Term(term)
   }
 }
+
+extension ReplicaRecord {
+  /// Returns the initial record of a new shard on a node that has applied the shard's creation.
+  static func bootstrap(_ shardRecord: ShardRecord, _ catalog: Catalog, _ settings: NodeSettings) -> ReplicaRecord {
+    let (me, initialVoters) = (settings.me, shardRecord.initialVoters.map(Member.init))
+    var totals = ShardTotals(retainsHistory: shardRecord.startsEmpty && settings.historyRetention > .zero)
+    totals.changes.isCapturing = shardRecord.startsEmpty && catalog.placement(shardRecord.table)?.isCaptured == true
+    var record = ReplicaRecord(
+      appliedIndex: .zero, appliedTerm: .zero, totals: totals, configurationIndex: .zero,
+      configuration: initialVoters.contains(me) ? Configuration(voters: initialVoters) : .unknown,
+      hardState: HardState())
+    record.isPlaceholder = !shardRecord.startsEmpty
+    return record
+  }
+}

@@ -292,13 +292,3 @@ extension ScrubStatus.State {
     }
   }
 }
-
-extension RaftGroup.Role {
-  var text: String {
-    switch self {
-    case .follower: "follower"
-    case .preCandidate, .candidate: "candidate"
-    case .leader: "leader"
-    }
-  }
-}

@@ -290,34 +290,3 @@ final class StatusCollector {
     precondition(statusRounds.allSatisfy { !$0.waiting.isEmpty }, "a complete status round must have been removed")
   }
 }
-
-extension Job {
-  /// The job's shards and nodes, for log messages.
-  var subject: String {
-    (shards.map { "shard \($0.rawValue)" } + members.map(\.node.description)).joined(separator: " ")
-  }
-}
-
-extension NodeView.State {
-  /// The name of the state in the API.
-  var name: String {
-    switch self {
-    case .up: "up"
-    case .suspect: "suspect"
-    case .degraded: "degraded"
-    case .drained: "drained"
-    case .down: "down"
-    case .dead: "dead"
-    }
-  }
-
-  var text: String {
-    switch self {
-    case .up: "up"
-    case .suspect: "up, but has been down repeatedly"
-    case .degraded: "low on disk space, slow or shutting down"
-    case .drained: "drained"
-    case .down, .dead: "down"
-    }
-  }
-}

@@ -9,7 +9,7 @@ import FSTables
 //     the replica that reads               checks its shard's fence, and replies `Problem.behindFence`, which has the same result
 //     the replica that applies a write     does likewise, in `RowOperations` and `TableFenceCommands`
 
-extension PendingRequest {
+extension RoutedRequest {
   /// Whether the request means stored tables rather than users' tables, as those of backups, sessions and the node itself do. Such a
   /// read ignores fences.
   @inline(__always) var readsStorage: Bool {

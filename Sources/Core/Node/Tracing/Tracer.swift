@@ -113,7 +113,7 @@ final class Tracer {
   func context(of handle: RequestHandle) -> SpanContext? { request(handle)?.span.context }
 
   /// Starts the span of a request. The caller must admit the request next, which ends in `enqueued` or `delivered`.
-  func begin(_ request: PendingRequest, _ trace: RequestTrace, _ catalog: Catalog, at now: Instant) {
+  func begin(_ request: RoutedRequest, _ trace: RequestTrace, _ catalog: Catalog, at now: Instant) {
     guard requestCount < Self.openMax, admitting == nil else { return droppedCount += 1 }
     let kind: TraceSpan.Kind =
       switch request.origin {

@@ -70,7 +70,7 @@ final class SQLTableRequests {
   }
 
   /// Passes on a new request, and finishes it with the reply.
-  func admit(_ routed: PendingRequest) {
+  func admit(_ routed: RoutedRequest) {
     var request = routed
     request.shard = lane.system.shard
     guard let handle = router.enqueue(request) else { return }
@@ -88,7 +88,7 @@ final class SQLTableRequests {
 
   /// `done` is called even if the request has ended, because only then has the driver stopped using the transaction.
   func run(
-    _ operation: Operation, of handle: RequestHandle, _ request: PendingRequest,
+    _ operation: Operation, of handle: RequestHandle, _ request: RoutedRequest,
     in transaction: SQLTableRequest.Transaction, wasRejected: Bool, then done: @escaping (Reply) -> Void
   ) {
     completions[RequestID(handle.rawValue)] = done
@@ -96,7 +96,7 @@ final class SQLTableRequests {
   }
 
   private func pass(
-    _ operation: Operation, of handle: RequestHandle, _ request: PendingRequest,
+    _ operation: Operation, of handle: RequestHandle, _ request: RoutedRequest,
     in transaction: SQLTableRequest.Transaction?, wasRejected: Bool = false
   ) {
     router.setStage(.coordinating(mayTakeEffect: operation.isWrite), of: handle)

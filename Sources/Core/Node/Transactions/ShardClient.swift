@@ -88,7 +88,7 @@ final class ShardClient {
     lastCall += 1
     calls[lastCall] = Call(operation, deadline: deadline, span: span, handler)
     router.admit(
-      PendingRequest(
+      RoutedRequest(
         origin: .call(lastCall, isEssential: Self.isEssential(operation)), deadline: deadline,
         shard: shard ?? replicaSet.shard(of: operation), operation: operation,
         stage: .waitingForLeader), under: span)

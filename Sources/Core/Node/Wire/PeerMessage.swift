@@ -143,3 +143,13 @@ package struct ReplicaStatus: Equatable, Sendable {
   package var latestVersion = Timestamp.zero
   var lane = LaneID(0)
 }
+
+extension RaftGroup.Role {
+  var text: String {
+    switch self {
+    case .follower: "follower"
+    case .preCandidate, .candidate: "candidate"
+    case .leader: "leader"
+    }
+  }
+}

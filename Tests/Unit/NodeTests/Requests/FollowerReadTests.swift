@@ -80,7 +80,7 @@ import Testing
   /// A read that waits for a page while the node loses leadership is not forwarded to the next leader.
   @Test func aLocalReadIsNotForwardedWhenLeadershipIsLost() throws {
     let (world, leader, _) = try world()
-    let waiting = PendingRequest(
+    let waiting = RoutedRequest(
       origin: .client(RequestID(99)), deadline: world.now + .seconds(60), shard: ShardID(1), operation: read,
       stage: .waitingForPage(PageID(7)))
     #expect(leader.node.router.enqueue(waiting) != nil)

@@ -5,8 +5,8 @@ import Testing
 @testable import FSNode
 
 @Suite struct RequestTableTests {
-  private func request(_ operation: Operation = .listTables) -> PendingRequest {
-    PendingRequest(
+  private func request(_ operation: Operation = .listTables) -> RoutedRequest {
+    RoutedRequest(
       origin: .client(RequestID(7)), deadline: .never, shard: ShardID(1), operation: operation, stage: .waitingForLeader
     )
   }

@@ -6,26 +6,6 @@ import FSTables
 /// A change of one of the primary's rows, with its state key in this cluster.
 typealias LinkRow = (key: [UInt8], row: ReplicatedRow)
 
-/// Where a list of rows goes in a standby's transaction.
-package struct IntentTarget: Equatable, Sendable {
-  var transaction: TransactionID
-  var anchor: [UInt8]
-  /// The list may use one generation for each of its rows, from this one on.
-  var generation: UInt32
-}
-
-/// The outcome of storing a list of rows. After a failure, some of the rows may have been stored.
-package struct StoredIntents: Equatable, Sendable {
-  struct Holder: Equatable, Sendable {
-    let shard: ShardID
-    let key: [UInt8]
-  }
-
-  /// The shards that have stored intents, each with one of its keys.
-  var holders: [Holder] = []
-  var problem: Problem?
-}
-
 /// Stores replicated rows as intents, from any node of a standby. It takes no locks and reads no rows, because nothing else
 /// writes there.
 ///

@@ -34,7 +34,7 @@ final class CrossShardBatches {
 
   private struct Batch {
     let handle: RequestHandle
-    let request: PendingRequest
+    let request: RoutedRequest
     let operations: [RowOperation]
     let recorded: RecordedResult?
     /// Whether the table names were resolved with a current catalog.

@@ -32,7 +32,7 @@ final class TransactionCalls {
     self.monitor = monitor
   }
 
-  func handle(_ handle: RequestHandle, _ request: PendingRequest, _ call: TransactionCall) {
+  func handle(_ handle: RequestHandle, _ request: RoutedRequest, _ call: TransactionCall) {
     if case .on(let id, _) = call.action, case .client = request.origin, canForward(to: id.coordinator) {
       return router.forward(handle, request, to: id.coordinator)
     }
@@ -97,7 +97,7 @@ final class TransactionCalls {
   /// no reason to send the call again.
   private func runFirst(
     _ operation: Operation, _ lock: LockMode?, in transaction: Transaction, _ handle: RequestHandle,
-    _ request: PendingRequest
+    _ request: RoutedRequest
   ) {
     guard router.requests[handle] != nil else { return coordinator.rollBack(transaction) }
     execute(operation, lock, in: transaction, handle, request) { [self] result in
@@ -124,7 +124,7 @@ final class TransactionCalls {
 
   private func run(
     _ step: TransactionCall.Step, commits: Bool, in transaction: Transaction, _ handle: RequestHandle,
-    _ request: PendingRequest
+    _ request: RoutedRequest
   ) {
     func finish(_ problem: Problem?) { router.finish(handle, problem.map(Reply.init) ?? Reply(outcome: .done)) }
     if step == .status { return router.finish(handle, Self.state("active")) }
@@ -156,7 +156,7 @@ final class TransactionCalls {
   /// `done` gets a reply without a problem only while the transaction is active.
   private func execute(
     _ operation: Operation, _ lock: LockMode?, in transaction: Transaction, _ handle: RequestHandle,
-    _ request: PendingRequest, then done: @escaping (Reply) -> Void
+    _ request: RoutedRequest, then done: @escaping (Reply) -> Void
   ) {
     guard !transaction.isReadOnly || !operation.isWrite && lock == nil else {
       let text = "A read-only transaction cannot write or lock rows. Begin one without `read_only`."

@@ -80,3 +80,23 @@ extension LinkWorkMessage {
     return key
   }
 }
+
+/// Where a list of rows goes in a standby's transaction.
+package struct IntentTarget: Equatable, Sendable {
+  var transaction: TransactionID
+  var anchor: [UInt8]
+  /// The list may use one generation for each of its rows, from this one on.
+  var generation: UInt32
+}
+
+/// The outcome of storing a list of rows. After a failure, some of the rows may have been stored.
+package struct StoredIntents: Equatable, Sendable {
+  struct Holder: Equatable, Sendable {
+    let shard: ShardID
+    let key: [UInt8]
+  }
+
+  /// The shards that have stored intents, each with one of its keys.
+  var holders: [Holder] = []
+  var problem: Problem?
+}
