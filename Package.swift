@@ -31,7 +31,8 @@ let strict: [SwiftSetting] =
 /// The node, the simulator and the libraries below them. Optimizing the others too more than doubles the build time.
 let busyInTests: Set = [
   "FSPrimitives", "FSEncoding", "FSSchema", "FSRaft", "FSJournal", "FSStore", "FSVectors", "FSTables", "FSPlacement",
-  "FSCheckers", "FSNode", "FSSimulator", "FSRing", "FSVolume", "FSTransport", "FSSealing",
+  "FSCheckers", "FSLane", "FSControl", "FSStreams", "FSNode", "FSSimulator", "FSRing", "FSVolume", "FSTransport",
+  "FSSealing",
 ]
 
 func optimized(_ name: String) -> [SwiftSetting] {
@@ -42,7 +43,7 @@ func optimized(_ name: String) -> [SwiftSetting] {
 /// The folders of Sources and their modules, apart from the modules `FSSQL...` in SQL and the shims `FSC...` in C.
 let layers = [
   "Base": ["Primitives", "Encoding", "Schema", "YAML"],
-  "Core": ["Raft", "Journal", "Store", "Vectors", "Tables", "API", "Placement", "Node"],
+  "Core": ["Raft", "Journal", "Store", "Vectors", "Tables", "API", "Placement", "Lane", "Control", "Streams", "Node"],
   "SQL": ["PGWire"],
   "IO": ["Ring", "Fiber", "Volume", "Transport", "Sealing"],
   "Server": ["Server", "ServerSQL", "Findings"],
@@ -186,14 +187,17 @@ let package = Package(
     target("FSPlacement", ["FSPrimitives", "FSRaft"]),
     target("FSCheckers", ["FSPrimitives"]),
 
-    // The node, which composes the pure components
+    // The node, which composes the pure components (Docs/Decisions/0304)
     target(
-      "FSNode",
+      "FSLane",
       [
         "FSAPI", "FSPrimitives", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSPlacement",
         deque,
         heap,
       ], hot),
+    target("FSControl", ["FSLane", deque], hot),
+    target("FSStreams", ["FSLane", deque], hot),
+    target("FSNode", ["FSLane", "FSControl", "FSStreams", deque], hot),
 
     // SQL, which is a client of the node. Sources/SQL/Engine/SQL.swift has a map.
     sql("FSSQLTypes", ["FSEncoding", "FSVectors", "FSCFiber", "FSCICU"]),
@@ -355,9 +359,9 @@ let package = Package(
 /// The modules that unit tests import with `@testable`. The tests link to the same optimized code as the programs
 /// (Docs/Decisions/0167). A module in this list exports its internal declarations, and takes longer to compile.
 let testable: Set = [
-  "FSEncoding", "FSSchema", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSAPI", "FSNode", "FSVolume", "FSTransport",
-  "FSSealing", "FSServer", "FileStoreClient", "FSAdmin", "FSBackup", "FSImport", "FSInspect", "FSMigration",
-  "FSServerSQL", "FSSimulator", "fscluster", "fsbench", "TestSQL",
+  "FSEncoding", "FSSchema", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSAPI", "FSLane", "FSControl", "FSStreams",
+  "FSNode", "FSVolume", "FSTransport", "FSSealing", "FSServer", "FileStoreClient", "FSAdmin", "FSBackup", "FSImport",
+  "FSInspect", "FSMigration", "FSServerSQL", "FSSimulator", "fscluster", "fsbench", "TestSQL",
 ]
 
 /// Flags for the tests' own code in a release build. Compiling it takes longer than running it.

@@ -17,7 +17,7 @@ UNIQUE_NAMES = ["Transaction", "StatementRunner", "Catalog"]
 # Other files take the components of a session that they use (Docs/Decisions/0170). This number may only shrink.
 SESSION_STATE_FILES_MAX = 70
 # The file with a module's overview, if it is not named after the module.
-OVERVIEWS = {"FileStoreClient": "Client", "Simulator": "Simulation", "fsbench": "Fsbench", "fscluster": "Fscluster"}
+OVERVIEWS = {"FileStoreClient": "Client", "Lane": "Overview", "Simulator": "Simulation", "fsbench": "Fsbench", "fscluster": "Fscluster"}
 
 
 def foreign_extensions(files):

@@ -1,4 +1,7 @@
-"""The structure of Sources/Core/Node: components and their layers (Docs/Decisions/0042)."""
+"""The components of a node, and their layers within each module (Docs/Decisions/0042 and 0304).
+
+The compiler enforces the order of the modules.
+"""
 
 import re
 import unittest
@@ -6,20 +9,23 @@ import unittest
 from swift_sources import code, read_sources
 
 NODE_FILES = {"Node/Node.swift", "Node/Node+Driver.swift"}
-# From the lowest layer to the highest.
-LAYERS = [
-    ["Core", "DiskPool", "Shares", "Tracing", "Turns", "Wire"],
-    ["Peers", "Routing", "Rendering"],
-    ["Replication", "Pacing", "Reads", "MVCC", "LockDrain"],
-    ["Transactions", "LockReclaim", "TableFences", "CachedTables"],
-    ["Sessions", "TableLocks", "Changes", "ReplicaReads", "RemoteLocks", "ClientLeases"],
-    ["Datacenters", "Failover", "Upgrades"],
-    ["Settings"],
-    ["Storage", "Repair", "Cluster", "Startup"],
-    ["Status", "Diagnostics"],
-    ["Dispatch", "Watches"],
-]
-LAYER_OF = {folder: number for number, folders in enumerate(LAYERS) for folder in folders}
+# The folders of each module, from the lowest layer to the highest. Control has one layer, and no folders.
+LAYERS = {
+    "Lane": [
+        ["Core", "DiskPool", "Shares", "Tracing", "Turns", "Wire"],
+        ["Peers", "Routing", "Rendering"],
+        ["Replication", "Pacing", "Reads", "MVCC", "LockDrain"],
+        ["Transactions", "LockReclaim", "TableFences", "CachedTables"],
+        ["Sessions", "TableLocks", "ChangeReports", "ReplicaReads", "RemoteLocks"],
+        ["Settings"],
+        ["Storage", "Repair", "Startup"],
+    ],
+    "Streams": [["Changes", "ClientLeases"], ["Datacenters", "Failover"], ["Watches"]],
+    "Node": [["Settings", "Upgrades"], ["Status", "Diagnostics"], ["Dispatch"]],
+}
+LAYER_OF = {(module, folder): number for module, layers in LAYERS.items() for number, folders in enumerate(layers) for folder in folders}
+LAYER_OF["Control", None] = 0
+MODULES = {module for module, _ in LAYER_OF}
 
 TYPE = re.compile(r"^(?:[@\w]+ )*?(class|struct) (\w+)[^\n]*\{\n(.*?)^\}", re.M | re.S)
 INITIALIZER = re.compile(r"^  (?:\w+ )*init\b(?:[^\n]*\}$|.*?^  \}$)", re.M | re.S)
@@ -32,6 +38,7 @@ class Type:
 
     def __init__(self, folder, kind, body):
         self.folder = folder
+        self.module = folder[0]
         self.is_class = kind == "class"
         self.properties = STORED_PROPERTY.findall(body)
         self.held = {name for *_, rest in self.properties for name in re.findall(r"\b[A-Z]\w*\b(?!\.)", rest)}
@@ -51,10 +58,10 @@ def calls(text):
 
 
 class Structure:
-    """The types in the folder Node of `files`. Each rule returns its violations."""
+    """The types in the modules of a node among `files`. Each rule returns its violations."""
 
     def __init__(self, files):
-        self.files = {path: code(text) for path, text in files.items() if path.startswith("Node/")}
+        self.files = {path: code(text) for path, text in files.items() if path.split("/")[0] in MODULES}
         self.types = {
             name: Type(folder_of(path), kind, body)
             for path, text in self.files.items()
@@ -71,16 +78,17 @@ class Structure:
         return found
 
     def folders(self):
-        return {folder_of(path) for path in self.files} - {None}
+        return {folder_of(path) for path in self.files}
 
     def folders_without_layer(self):
-        return sorted(self.folders() - set(LAYER_OF))
+        return sorted(f"{module}/{folder}" for module, folder in self.folders() - set(LAYER_OF) if folder)
 
     def components_without_layer(self):
         return [name for name in self.components if self.types[name].folder not in LAYER_OF]
 
     def references_to_node(self):
-        return [path for path, text in self.files.items() if path not in NODE_FILES and re.search(r"\bNode\b", text)]
+        beside = {path: text for path, text in self.files.items() if path.startswith("Node/") and path not in NODE_FILES}
+        return [path for path, text in beside.items() if re.search(r"\bNode\b", text)]
 
     def holders_of_later_components(self):
         return [
@@ -95,7 +103,7 @@ class Structure:
             f"{name} holds {other}"
             for name, type in self.types.items()
             for other in self.components
-            if other in type.held and type.folder in LAYER_OF
+            if other in type.held and type.folder in LAYER_OF and type.module == self.types[other].module
             if LAYER_OF.get(self.types[other].folder, 0) > LAYER_OF[type.folder]
         ]
 
@@ -110,9 +118,9 @@ class Structure:
 
 
 def folder_of(path):
-    """Returns the folder directly below Node that contains a file, or None."""
+    """Returns the module of a file, and the folder directly below it that contains the file, or None."""
     parts = path.split("/")
-    return parts[1] if len(parts) > 2 else None
+    return parts[0], parts[1] if len(parts) > 2 else None
 
 
 class NodeStructure(unittest.TestCase):
@@ -123,7 +131,7 @@ class NodeStructure(unittest.TestCase):
 
     def test_components_are_found(self):
         self.assertIn("Lane", self.node.types["RequestRouter"].held)
-        self.assertLessEqual({"Tracer", "StatusSearch", "SessionCalls", "LinkService"}, set(self.node.components))
+        self.assertLessEqual({"Tracer", "StatusSearch", "SessionCalls", "LinkService", "JobRunner"}, set(self.node.components))
 
     def test_every_folder_and_component_has_a_layer(self):
         self.assertEqual(self.node.folders_without_layer(), [])
@@ -155,10 +163,10 @@ def example(member="", more=None):
     return Structure(
         {
             "Node/Node.swift": "final class Node {\n  init() {\n    feeds = Feeds()\n    all = Transactions()\n  }\n}\n",
-            "Node/Changes/Feeds.swift": "final class Feeds {\n}\n",
-            "Node/Transactions/Transactions.swift": "final class Transactions {\n  init() { calls = Calls(Client()) }\n}\n",
-            "Node/Transactions/Client.swift": f"final class Client {{\n  {member}\n}}\n",
-            "Node/Transactions/Coordinator/Calls.swift": "final class Calls {\n  private var client: Client\n}\n",
+            "Lane/Sessions/Feeds.swift": "final class Feeds {\n}\n",
+            "Lane/Transactions/Transactions.swift": "final class Transactions {\n  init() { calls = Calls(Client()) }\n}\n",
+            "Lane/Transactions/Client.swift": f"final class Client {{\n  {member}\n}}\n",
+            "Lane/Transactions/Coordinator/Calls.swift": "final class Calls {\n  private var client: Client\n}\n",
             **(more or {}),
         }
     )
@@ -172,14 +180,15 @@ class RulesCanFail(unittest.TestCase):
         self.assertEqual(node.holders_of_later_components() + node.holders_of_higher_layers() + node.exposed_state(), [])
 
     def test_a_new_folder(self):
-        self.assertEqual(example(more={"Node/Triggers/Trigger.swift": ""}).folders_without_layer(), ["Triggers"])
+        self.assertEqual(example(more={"Lane/Triggers/Trigger.swift": ""}).folders_without_layer(), ["Lane/Triggers"])
 
     def test_a_component_outside_the_folders(self):
-        node = example("let timer = Timer()", {"Node/Timer.swift": "final class Timer {\n}\n"})
+        node = example("let timer = Timer()", {"Lane/Timer.swift": "final class Timer {\n}\n"})
         self.assertEqual(node.components_without_layer(), ["Timer"])
 
     def test_a_reference_to_node(self):
-        self.assertEqual(example("unowned let node: Node").references_to_node(), ["Node/Transactions/Client.swift"])
+        node = example(more={"Node/Status/Report.swift": "struct Report {\n  unowned let node: Node\n}\n"})
+        self.assertEqual(node.references_to_node(), ["Node/Status/Report.swift"])
 
     def test_a_part_that_holds_a_later_part_or_its_container(self):
         self.assertEqual(example("private var calls: [Calls]").holders_of_later_components(), ["Client holds Calls"])
@@ -187,7 +196,7 @@ class RulesCanFail(unittest.TestCase):
 
     def test_a_part_or_a_struct_that_holds_a_higher_layer(self):
         self.assertEqual(example("private let feeds: Feeds?").holders_of_higher_layers(), ["Client holds Feeds"])
-        node = example(more={"Node/Core/Task.swift": "struct Task {\n  let calls: Calls\n}\n"})
+        node = example(more={"Lane/Core/Task.swift": "struct Task {\n  let calls: Calls\n}\n"})
         self.assertEqual(node.holders_of_higher_layers(), ["Task holds Calls"])
 
     def test_a_part_with_exposed_state(self):

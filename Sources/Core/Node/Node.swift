@@ -9,28 +9,12 @@
 // # Components
 //
 // `Node` builds the components and passes each event to one of them. `TurnScheduler` fixes the order of a turn. A component
-// owns its state and holds only components below it. Calls in the other direction go through `NodeHooks`
-// (Docs/Decisions/0042-node-components.md).
+// owns its state and holds only components below it (Docs/Decisions/0042). Most are in three modules, which this one
+// re-exports: Lane has the request path and the storage, and Control and Streams are beside each other above it (Docs/Decisions/0304).
 //
-//     Dispatch                             picks the component for a request, a peer message or a hook; turns
-//     Watches                              no part of `Node`: serves watchers from feeds, for the driver
-//     Status, Diagnostics                  reports about this node and its peers
-//     Cluster, Repair, Storage, Startup    background work, recovery
-//     Settings                             cluster settings, the election timeout, the encryption of joining nodes
-//     Datacenters, Failover, Upgrades      the link to a primary or a standby, the primary's lease, the cluster version
-//     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
-//     ReplicaReads                         linearizable reads on followers
-//     ClientLeases                         in the same layer: the leases of clients, their renewals and their expiry
-//     RemoteLocks                          in the same layer: fewer and cheaper lock requests to other lanes
-//     Transactions, TableFences            coordinators, row locks, the resolution of intents, sequences, the fences of tables
-//     LockReclaim                          in the same layer: row locks after a change of leader
-//     CachedTables                         in the same layer: leases on small tables, and the foreign keys that rely on them
-//     Replication, Reads, MVCC, LockDrain  the data path, leadership transfers
-//     Pacing                               in the same layer: when the commands of large work are proposed
-//     Routing, Peers, Rendering            pending requests, links, reply bodies
-//     Core, DiskPool, Tracing, Wire        the lane, its replicas, page reads, free space and its loans, spans, codecs
-//     Turns                                the budget of a turn, and the tasks that run at its end
-//     Shares                               the fair pool and the queue by which roles divide a limited resource
+//     Dispatch              picks the component for a request, a peer message or a hook; turns
+//     Status, Diagnostics   reports about this node and its peers
+//     Settings, Upgrades    requests to change a cluster setting, the cluster version
 //
 // # Shards
 //
@@ -39,25 +23,6 @@
 // Every node has a replica of every shard, but only members store rows;
 // the other replicas are placeholders. Leaders report the state of their shards to all nodes (`ShardReporter`), and the
 // leader of the system shard runs the jobs that move, split and merge shards (`JobRunner`).
-//
-// # The life of a write
-//
-//     requested ──► plan (parse against the table, encode a command) ──► batch of this turn
-//     turnEnded ──► timestamps ──► one entry ──► Raft ──► persist effect ─► Journal ──► one durable write ─┐
-//                                                 └─────► appends to the followers ──► their journals ─────┤
-//     committed ◄───────────────────────────────────────────────────────────────── a majority has it ◄─────┘
-//         └──► apply, command by command ──► replies, in the same turn
-//
-// A node that does not lead the shard forwards the request unchanged. The leader parses and executes it, and the reply
-// returns along the same path. Every decision about a schema is therefore made by the one replica that has applied
-// everything. A request for an unknown table goes to the leader of the system shard, because the table may have just
-// been created.
-//
-// # Reads
-//
-// While its lease is valid and all committed entries are applied, the leader serves reads directly from its applied
-// state. Otherwise Raft confirms the leadership with a read-index round, and the read waits until that index is
-// applied. A follower asks the leader for that index, and then reads its own replica (`ReplicaReader`).
 //
 // # Invariants
 //
@@ -73,11 +38,14 @@
 
 import DequeModule
 import FSAPI
+@_exported import FSControl
 import FSJournal
+@_exported import FSLane
 import FSPrimitives
 import FSRaft
 import FSSchema
 import FSStore
+@_exported import FSStreams
 import FSTables
 
 package final class Node {

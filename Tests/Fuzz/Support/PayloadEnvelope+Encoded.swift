@@ -1,5 +1,6 @@
 import FSEncoding
 
+@testable import FSLane
 @testable import FSNode
 
 extension PayloadEnvelope {

@@ -4,6 +4,7 @@ import FSPrimitives
 import FSRaft
 import FSStore
 
+@testable import FSLane
 @testable import FSNode
 
 /// One node of a three-node cluster, on in-memory files. Unless the input overrides them, its two simulated peers vote

@@ -3,6 +3,7 @@ import FSSchema
 import FSTables
 
 @testable import FSAPI
+@testable import FSLane
 @testable import FSNode
 @testable import FSServer
 

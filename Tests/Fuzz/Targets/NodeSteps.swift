@@ -2,6 +2,7 @@ import FSEncoding
 import FSPrimitives
 
 @testable import FSAPI
+@testable import FSLane
 @testable import FSNode
 @testable import FSRaft
 

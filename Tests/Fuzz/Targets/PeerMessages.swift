@@ -5,6 +5,7 @@ import FSSchema
 import FSTables
 
 @testable import FSAPI
+@testable import FSLane
 @testable import FSNode
 
 extension FuzzTarget {

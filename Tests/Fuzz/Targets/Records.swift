@@ -5,6 +5,7 @@ import FSSchema
 import FSTables
 import FSTransport
 
+@testable import FSLane
 @testable import FSNode
 @testable import FSServer
 

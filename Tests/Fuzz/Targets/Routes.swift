@@ -3,6 +3,7 @@ import FSPrimitives
 import FSTables
 
 @testable import FSAPI
+@testable import FSLane
 @testable import FSNode
 @testable import FSServer
 @testable import FSTransport

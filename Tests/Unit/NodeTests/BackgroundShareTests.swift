@@ -1,7 +1,10 @@
 import FSPrimitives
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// How `TurnBudget` divides turns between clients, applying and the sources of background work.
 @Suite struct BackgroundShareTests {

@@ -1,7 +1,10 @@
 import FSPrimitives
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A pool as a list with one holder for each unit.
 private struct PoolModel {

@@ -2,7 +2,10 @@ import FSPrimitives
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// The driver may omit `.turnEnded` unless the node needs it.
 @Suite struct QuietTurnTests {

@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Sessions of a single node lock and delete many rows of table `t`.
 @Suite struct TurnBudgetTests {

@@ -7,8 +7,11 @@ import FSSchema
 import Glibc
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
 @testable import FSServer
+@testable import FSStreams
 
 private func time(_ seconds: UInt64) -> Instant { Instant.zero + .seconds(seconds) }
 

@@ -2,8 +2,11 @@ import FSPrimitives
 import TestNodes
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
 @testable import FSServer
+@testable import FSStreams
 
 /// Runs a test's code on the thread of a running node.
 final class NodeCalls: Sendable {

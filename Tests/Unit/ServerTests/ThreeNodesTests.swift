@@ -9,8 +9,11 @@ import TestNodes
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
 @testable import FSServer
+@testable import FSStreams
 
 /// Tests a cluster of three nodes.
 @Suite(.serialized) struct ThreeNodesTests {

@@ -121,7 +121,7 @@ final class StatusCollector {
       node: lane.settings.me.node, version: lane.settings.version, state: health.state, limits: currentProblems(health),
       replicas: replicaSet.replicas.filter { !$0.place.isElsewhere || !$0.isPlaceholder && $0.appliedIndex > .zero }
         .map(
-          replicaStatus),
+          replicaSet.status),
       disk: diskStatus, scrub: scrubber.scrubStatus, memory: memory)
     (status.incarnation, status.replicated) = (lane.settings.me.incarnation, linkRunner.activity.position)
     return status
@@ -199,16 +199,6 @@ final class StatusCollector {
     if outgoing.round > 1 { return "sending a snapshot: \(receiver.sentBytes) bytes sent in round \(outgoing.round)" }
     let matched = receiver.matchedBytes > 0 ? ", and \(receiver.matchedBytes) already there" : ""
     return "sending a snapshot: \(receiver.sentBytes) of \(outgoing.tree.bytes) bytes sent\(matched)"
-  }
-
-  private func replicaStatus(_ replica: Replica) -> ReplicaStatus {
-    let raft = replica.raft
-    return ReplicaStatus(
-      shard: replica.shard, role: raft.role.text, term: raft.term, leader: raft.leader?.node,
-      commitIndex: raft.commitIndex, appliedIndex: replica.appliedIndex, lastIndex: raft.lastIndex,
-      heldByAll: raft.heldByAll, stateHash: replica.stateHash, rows: replica.machine.totals.rows,
-      logBytes: lane.journal.liveBytes, logBytesMax: lane.journal.capBytes,
-      latestVersion: replica.lacksState ? .zero : replica.latestVersion)
   }
 
   // MARK: - Jobs

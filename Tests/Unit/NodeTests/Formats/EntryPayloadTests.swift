@@ -2,7 +2,10 @@ import FSEncoding
 import FSPrimitives
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct EntryPayloadTests {
   private func payload(_ commands: [[UInt8]]) -> [UInt8] {

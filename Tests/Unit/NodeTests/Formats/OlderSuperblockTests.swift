@@ -3,7 +3,10 @@ import FSStore
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Either superblock is enough for recovery. If the newest one is corrupted after several checkpoints, no acknowledged
 /// write is lost.

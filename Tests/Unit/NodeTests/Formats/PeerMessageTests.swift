@@ -8,7 +8,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Sample messages of every kind. Each field is used in at least one of them.
 enum PeerSamples {

@@ -5,7 +5,10 @@ import FSRaft
 import FSTables
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct BootsTests {
   @Test func theListOfStartsHasItsGoldenBytes() {

@@ -6,7 +6,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// The operations, replies and messages that cluster version 3 has added, unless the tests of their feature have their bytes.
 @Suite struct VersionThreeFormatTests {

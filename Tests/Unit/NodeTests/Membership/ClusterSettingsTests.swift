@@ -10,7 +10,10 @@ import struct FSTables.SettingCommand
 import struct FSTables.VersionRange
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct ClusterSettingsTests {
   private typealias Machine = Harness.Machine

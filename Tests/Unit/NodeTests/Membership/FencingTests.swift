@@ -2,7 +2,10 @@ import FSPrimitives
 import FSRaft
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Disk fencing: peers ignore a node that runs on a stale copy of its data directory, and tell it why.
 @Suite struct FencingTests {

@@ -3,7 +3,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// The only survivor's table log is ahead of its catalog log, so its shards have executed jobs that its catalog does
 /// not know.

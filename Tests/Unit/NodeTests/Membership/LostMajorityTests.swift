@@ -5,7 +5,10 @@ import Testing
 import struct FSTables.NodeRecord
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Recovery from the loss of a majority: the surviving nodes continue when an operator requests it.
 @Suite struct LostMajorityTests {

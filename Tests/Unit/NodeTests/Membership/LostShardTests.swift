@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// The colocation group `g` has one replica, and the cluster is recovered without its node. No survivor has ever been a member.
 @Suite struct LostShardTests {

@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Adding, removing and replacing nodes in a running cluster: first in the node directory, then by a membership change.
 @Suite struct MembershipTests {

@@ -4,7 +4,10 @@ import FSStore
 import FSTables
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// The node directory. A record is known to every node that has applied it, and overrides the configured address.
 @Suite struct NodeDirectoryTests {

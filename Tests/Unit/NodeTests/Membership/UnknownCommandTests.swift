@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct UnknownCommandTests {
   /// Returns the message with an unknown kind in the first command of each of the table's entries.

@@ -8,7 +8,10 @@ import struct FSTables.NodeRecord
 import struct FSTables.VersionRange
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Rolling upgrades, in which `VersionRange.nextRelease` plays the new binary.
 @Suite struct UpgradeTests {

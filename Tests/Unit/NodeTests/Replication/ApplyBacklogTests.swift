@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A follower that has the whole log, but has yet to apply much of it, would pause the shard as its leader.
 @Suite struct ApplyBacklogTests {

@@ -3,7 +3,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milliseconds) }
 

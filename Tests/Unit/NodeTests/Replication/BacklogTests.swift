@@ -3,7 +3,10 @@ import FSRaft
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A large backlog is applied within a budget per turn. Entries that recovery leaves on disk are read back on demand.
 @Suite struct BacklogTests {

@@ -5,7 +5,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A session loads 20,000 rows, whose intents take dozens of commands to resolve, while some replicas cannot apply.
 @Suite struct BulkPacerTests {

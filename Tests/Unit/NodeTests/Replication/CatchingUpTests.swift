@@ -3,7 +3,10 @@ import FSRaft
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A returning node catches up at a limited rate, and at full speed as soon as a request depends on it.
 @Suite struct CatchingUpTests {

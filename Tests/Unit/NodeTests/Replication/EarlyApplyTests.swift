@@ -2,7 +2,10 @@ import FSPrimitives
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Startup applies committed log entries up to a limit, and the event loop continues from there.
 @Suite struct EarlyApplyTests {

@@ -3,7 +3,10 @@ import FSStore
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Components that are slow or silent but have not failed, such as a slow disk or a partitioned leader.
 @Suite struct GrayFailureTests {

@@ -3,7 +3,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Commits that arrive in different turns share a log entry. The log's writes complete only when the harness settles.
 @Suite struct GroupCommitTests {

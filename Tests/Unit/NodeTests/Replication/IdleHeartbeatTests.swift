@@ -1,7 +1,10 @@
 import FSPrimitives
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Idle nodes send fewer heartbeats and still detect failures.
 @Suite struct IdleHeartbeatTests {

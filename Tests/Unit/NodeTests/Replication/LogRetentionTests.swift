@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Entries that a replica cannot apply must not stop its lane from truncating the log that all shards share.
 @Suite struct LogRetentionTests {

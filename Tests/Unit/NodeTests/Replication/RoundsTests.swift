@@ -6,7 +6,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Transfers at cluster version 3: they have rounds, they resume, and they reuse what a returning replica has.
 @Suite struct RoundsTests {

@@ -7,7 +7,10 @@ import TestScale
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A node that was absent for too long receives a snapshot while traffic continues, and survives a crash at any point.
 @Suite struct SnapshotTests {

@@ -3,7 +3,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Response limits of reads, and the window for large forwarded requests.
 @Suite struct BackpressureTests {

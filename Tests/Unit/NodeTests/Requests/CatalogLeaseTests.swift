@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Table `a` stands for a catalog. The first node leads its shard, and a session on the second one checks its version.
 @Suite struct CatalogLeaseTests {

@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Change feeds of table `t`, which has integer keys and the text column `v`.
 @Suite struct ChangeFeedTests {

@@ -3,7 +3,10 @@ import FSPrimitives
 import FSRaft
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// One shard with three voters. The first leads it in term 5, and has had no change since timestamp 100.
 @Suite struct ChangeMapTests {

@@ -2,7 +2,10 @@ import FSAPI
 import FSPrimitives
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// In the harness, each node's report is its name.
 @Suite struct DiagnosticRelayTests {

@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A session reads the colocated key-value tables `a` and `b`, and table `c` in another shard. The first node leads all shards.
 @Suite struct DirectReadTests {

@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Sessions lock rows of table `t` by direct calls. The first node leads its shard and the system shard.
 @Suite struct DirectWriteTests {

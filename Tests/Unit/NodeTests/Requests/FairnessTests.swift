@@ -2,7 +2,10 @@ import FSPrimitives
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A table that is flooded with writes does not starve other tables.
 @Suite struct FairnessTests {

@@ -4,7 +4,10 @@ import FSStore
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Reads that a follower serves locally, and the staleness that it reports.
 @Suite struct FollowerReadTests {

@@ -3,7 +3,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Forwarded requests that are lost while the sender's link stays open and the leader stays the same.
 @Suite struct ForwardAuditTests {

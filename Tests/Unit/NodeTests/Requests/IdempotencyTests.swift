@@ -6,7 +6,10 @@ import enum FSTables.Condition
 import struct FSTables.IdempotencyKey
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A write with an idempotency key takes effect once.
 @Suite struct IdempotencyTests {

@@ -3,7 +3,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Reads in old snapshots of a row that is overwritten again and again.
 @Suite struct OldSnapshotTests {

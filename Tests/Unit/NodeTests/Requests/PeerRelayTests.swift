@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Three nodes, of which the leader and one follower cannot reach each other.
 @Suite struct PeerRelayTests {

@@ -3,7 +3,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// An error names the table, the row and the operation that caused it.
 @Suite struct RejectionTests {

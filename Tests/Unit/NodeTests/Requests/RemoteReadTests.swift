@@ -5,7 +5,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// One node runs the oracle, the second leads the shard of table `a`, and the third has neither role.
 @Suite struct RemoteReadTests {

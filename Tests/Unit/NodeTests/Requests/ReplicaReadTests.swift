@@ -6,7 +6,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Linearizable reads of the row API that a follower serves from its own replica.
 @Suite struct ReplicaRowReadTests {

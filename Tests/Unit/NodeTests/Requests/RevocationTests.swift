@@ -2,7 +2,10 @@ import FSPrimitives
 import FSTables
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct RevocationTests {
   /// Returns a node on which `serial` has been revoked.

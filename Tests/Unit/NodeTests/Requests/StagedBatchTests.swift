@@ -4,7 +4,10 @@ import Testing
 import struct FSTables.IdempotencyKey
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A batch that is written to the log in parts is atomic like any other batch.
 @Suite struct StagedBatchTests {

@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// The spans of requests on three nodes. Rows 1 and 20 exist, and are in different shards.
 @Suite struct TracingTests {

@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Typed reads and writes, and lookups in several tables. Table `t` has the rows 0 to 29 in two shards, and `u` is empty.
 @Suite struct TypedRequestTests {

@@ -5,7 +5,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Tables that share a shard. Tables `t` and `u` are in group `g`, and each has the rows 0 to 29.
 @Suite struct ColocationTests {

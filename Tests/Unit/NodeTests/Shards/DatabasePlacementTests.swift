@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// When the tables `t` and `u` of an SQL database leave its shard.
 @Suite struct DatabasePlacementTests {

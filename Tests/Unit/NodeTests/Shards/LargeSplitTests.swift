@@ -5,7 +5,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// The division of a table that is far larger than a shard should be. Table `t` is in an SQL database, so it stays whole until a
 /// test detaches it.

@@ -6,7 +6,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Five nodes with the typed table `t`, and the catalogs of the default database and of the databases `a` and `b`.
 @Suite struct ReplicaCountTests {

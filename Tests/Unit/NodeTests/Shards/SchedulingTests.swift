@@ -6,7 +6,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Automatic placement: the moves, splits and merges that a cluster starts, and the nodes that it avoids.
 @Suite struct SchedulingTests {

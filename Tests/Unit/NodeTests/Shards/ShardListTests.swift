@@ -1,7 +1,10 @@
 import FSPrimitives
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// `GET /v1/shards` never claims that a shard has no replicas.
 @Suite struct ShardListTests {

@@ -5,7 +5,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Splits and detaches that copy old versions and records while the shard keeps serving. Table `t` has the rows 0 to 29.
 @Suite struct SplitCopyTests {

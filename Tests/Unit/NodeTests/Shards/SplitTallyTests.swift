@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Splits and detaches that count their rows while the shard keeps serving. Table `t` is colocated, and has 100 bytes in
 /// each row.

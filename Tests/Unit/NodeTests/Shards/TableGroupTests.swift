@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Each table has its own Raft group, which is created and dropped with the table and is quiescent while idle.
 @Suite struct TableGroupTests {

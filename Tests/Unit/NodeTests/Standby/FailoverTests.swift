@@ -5,7 +5,10 @@ import FSSchema
 import FSTables
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct AutomaticFailoverTests {
   private let settings = FailoverRecord(

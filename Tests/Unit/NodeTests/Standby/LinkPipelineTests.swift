@@ -5,7 +5,10 @@ import FSSchema
 import FSTables
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct LinkPipelineTests {
   /// A page of the round that ends at `through`, after which the spans of `left` tables remain.

@@ -5,7 +5,10 @@ import FSSchema
 import FSTables
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct LinkTests {
   private func record(_ phase: LinkRecord.Phase, epoch: UInt64, term: UInt64 = 0) -> LinkRecord {

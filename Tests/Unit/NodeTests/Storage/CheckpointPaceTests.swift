@@ -2,7 +2,10 @@ import FSPrimitives
 import FSStore
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// The rate at which a checkpoint writes its pages.
 @Suite struct CheckpointPaceTests {

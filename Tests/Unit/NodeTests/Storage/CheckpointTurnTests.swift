@@ -3,7 +3,10 @@ import FSRaft
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Nodes stagger their checkpoints.
 @Suite struct CheckpointTurnTests {

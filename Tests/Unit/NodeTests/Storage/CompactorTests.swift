@@ -3,7 +3,10 @@ import FSStore
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// An idle node returns disk space.
 @Suite struct CompactorTests {

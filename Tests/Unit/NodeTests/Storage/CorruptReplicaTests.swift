@@ -5,7 +5,10 @@ import Testing
 import struct Foundation.Data
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A replica whose tree is corrupt fetches the leader's tree. Meanwhile it keeps its log and serves no requests.
 @Suite struct CorruptReplicaTests {

@@ -1,7 +1,10 @@
 import FSPrimitives
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// The accounts of the disk space that a node's lanes share.
 @Suite struct DiskLedgerTests {

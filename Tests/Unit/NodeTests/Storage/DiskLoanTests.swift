@@ -9,8 +9,11 @@ import struct FSTables.TransactionID
 import struct FSTables.VersionRange
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
 @testable import FSStore
+@testable import FSStreams
 
 /// Lanes that borrow their disk space from one pool. A cluster of one node stands for each lane.
 @Suite struct DiskLoanTests {

@@ -2,7 +2,10 @@ import FSPrimitives
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Checkpoints that write many pages.
 @Suite struct LargeCheckpointTests {

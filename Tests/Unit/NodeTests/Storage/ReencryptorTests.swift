@@ -4,7 +4,10 @@ import FSStore
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// After a re-encryption pass, a node's files hold no page or log block from before it.
 @Suite struct ReencryptorTests {

@@ -3,7 +3,10 @@ import FSStore
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// The scrubber rereads all data within a given period and handles the corruption that it finds.
 @Suite struct ScrubTests {

@@ -6,7 +6,10 @@ import TestScale
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Behavior when disks are full or data reaches its size limit, on some nodes or on all.
 @Suite struct ShortageTests {

@@ -2,7 +2,10 @@ import FSPrimitives
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Replicas compare state hashes at run time. A replica that differs from the majority is rebuilt.
 @Suite struct StateHashTests {

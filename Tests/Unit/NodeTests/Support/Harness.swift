@@ -13,7 +13,10 @@ import Testing
 import struct FSTables.VersionRange
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Disambiguates `Reply`, which Tables also declares.
 typealias NodeReply = Reply

@@ -2,7 +2,10 @@ import FSSchema
 import FSServer
 import FSTables
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 extension Node {
   /// The replica of the first table, or of the system shard until that table exists.

@@ -1,7 +1,10 @@
 import FSTables
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct CommitProtocolTests {
   private typealias Change = (inout CommitShape) -> Void

@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Rows 1, 11 and 21 of table `t` are in three shards. Sessions run on the first node, and the second node leads the first shard.
 @Suite struct LockAttemptTests {

@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 extension ShardTests.World {
   /// Transfers leadership without waiting for lock holders, as a failing leader does.

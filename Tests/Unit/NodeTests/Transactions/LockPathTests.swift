@@ -1,6 +1,9 @@
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct LockPathTests {
   @Test func theStateOfATransactionRefusesPaths() {

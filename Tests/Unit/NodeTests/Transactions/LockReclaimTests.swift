@@ -5,7 +5,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Node 0 leads the table's shard at first, node 1 coordinates the transaction, and node 2 leads the system shard.
 @Suite struct LockReclaimTests {

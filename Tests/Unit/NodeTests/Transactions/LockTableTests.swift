@@ -2,7 +2,10 @@ import FSPrimitives
 import FSTables
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Transactions are numbered, and each has one request, whose handle has the same number.
 @Suite struct LockTableTests {

@@ -5,7 +5,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Rows 1 and 20 exist, and are in different shards. The second node coordinates.
 @Suite struct ParallelCommitTests {

@@ -6,7 +6,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Jobs beside open transactions, on a table with the rows 0 to 29.
 @Suite struct PlannedChangeTests {

@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Sessions run on the first node, and the second node leads the shard of table `t`. Its rows 0 to 2 exist.
 @Suite struct RemoteLockTests {

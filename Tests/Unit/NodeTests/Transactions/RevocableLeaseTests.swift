@@ -3,7 +3,10 @@ import FSRaft
 import FSSchema
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct RevocableLeaseTests {
   private func time(_ milliseconds: UInt64) -> Instant { Instant.zero + .milliseconds(milliseconds) }

@@ -5,7 +5,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Sessions on the first node load table `t` with runs. Rows 0 to 2 exist, and the table is split at 100.
 @Suite struct RunTests {

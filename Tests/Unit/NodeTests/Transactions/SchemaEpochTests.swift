@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Table `t` has its schema key and row 1 in its first shard, and row 20 in its second. Sessions run on the first node.
 @Suite struct SchemaEpochTests {

@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Sessions on three nodes take values from a counter in a key-value table.
 @Suite struct SequenceTests {

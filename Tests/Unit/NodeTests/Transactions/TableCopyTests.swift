@@ -5,7 +5,10 @@ import FSSchema
 import FSTables
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// The copy has the keys 10, 20 and 30. Each row is its key's number, repeated that often.
 @Suite struct TableCopyTests {

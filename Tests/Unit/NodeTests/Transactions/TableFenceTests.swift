@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// Table `t` has row 1 in its first shard, and row 20 in its second. No node has a marker or sessions for the row API, so a call that meets
 /// a fence ends with `table-not-found`.

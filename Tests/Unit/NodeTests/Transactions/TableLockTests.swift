@@ -4,7 +4,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 /// A session on the first node locks table `t`, as a conversion does. Table `c` stands for SQL's catalog.
 @Suite struct TableLockTests {

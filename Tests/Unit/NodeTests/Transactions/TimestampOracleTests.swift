@@ -3,7 +3,10 @@ import FSPrimitives
 import FSRaft
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct TimestampOracleTests {
   @Test func timestampsAreConsecutiveWithinAWindow() {

@@ -5,7 +5,10 @@ import FSTables
 import Testing
 
 @testable import FSAPI
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 extension ShardTests.World {
   func beginTransaction(_ level: Isolation = .serializable, at node: Int = 0) throws -> TransactionID {

@@ -2,7 +2,10 @@ import FSPrimitives
 import FSTables
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 extension WriteBuffer {
   /// Locks a missing row with a one-byte key, and writes one byte to it.

@@ -4,7 +4,10 @@ import FSSchema
 import FSTables
 import Testing
 
+@testable import FSControl
+@testable import FSLane
 @testable import FSNode
+@testable import FSStreams
 
 @Suite struct RangeIndexTests {
   @Test func findsWhatAListOfRangesFinds() {
