@@ -188,16 +188,12 @@ class GoAway(unittest.IsolatedAsyncioTestCase):
         transport.abort.assert_called_once()
 
 
-class OlderNodes(unittest.IsolatedAsyncioTestCase):
-    async def requests(self, rejected):
-        """Runs two transactions against a node that rejects some values of `fs-transaction`. Returns what each request had for it."""
+class CombinedCalls(unittest.IsolatedAsyncioTestCase):
+    async def test_a_read_begins_and_the_last_write_commits(self):
         sent = []
 
         async def send(request, timeout=None):
-            value = request.headers.get("fs-transaction", request.operation)
-            sent.append(value)
-            if value in rejected:
-                raise filestore.Rejected(filestore.Problem(400, rejected[value], "never", "", {}))
+            sent.append(request.headers.get("fs-transaction", request.operation))
             response = Response(200, {"fs-transaction": "T"}, b'{"id":"T"}', Endpoint.parse("a:1"))
             if request.on_response:
                 request.on_response(response)
@@ -209,16 +205,8 @@ class OlderNodes(unittest.IsolatedAsyncioTestCase):
 
         async with filestore.AsyncClient(filestore.Configuration(["a:1"], filestore.Token("t"))) as client:
             client._dispatcher.send = send
-            for _ in range(2):
-                await client.transaction(body)
-        return sent
-
-    async def test_transactions_fall_back_to_separate_calls(self):
-        begin, separate = "begin; isolation=serializable", ["begin", "T", "T", "commit"]
-        self.assertEqual(await self.requests({}), [begin, "T; commit"] * 2)
-        self.assertEqual(await self.requests({begin: "transaction-not-found"}), [begin] + 2 * separate)
-        for code in ("transaction-not-found", "not-supported"):
-            self.assertEqual(await self.requests({"T; commit": code}), [begin, "T; commit", "T", "commit"] + separate)
+            await client.transaction(body)
+        self.assertEqual(sent, ["begin; isolation=serializable", "T; commit"])
 
 
 class Package(unittest.TestCase):

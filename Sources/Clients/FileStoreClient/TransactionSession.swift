@@ -57,9 +57,7 @@ final class TransactionSession: @unchecked Sendable {
   ) async throws(FileStoreError) -> ClientResponse {
     try await call { () async throws(FileStoreError) -> ClientResponse in
       let takesLocks = !request.isRead || request.headers.contains { $0.name.description == "fs-lock" }
-      if id == nil, !takesLocks, let response = try await begin(with: request, operation, timeout: timeout) {
-        return response
-      }
+      if id == nil, !takesLocks { return try await begin(with: request, operation, timeout: timeout) }
       return try await send(operation, request.joining(try await begin()), timeout: timeout)
     }
   }
@@ -68,12 +66,8 @@ final class TransactionSession: @unchecked Sendable {
   func executeLast(_ operation: String, _ request: ClientRequest, timeout: Duration) async throws(FileStoreError) {
     try await call { () async throws(FileStoreError) -> Void in
       let id = try await begin()
-      let isCombined = store.combinedCalls.areUsable
-      if isCombined, try await commit(with: request.joining(id + "; commit"), operation, timeout: timeout) { return }
-      _ = try await send(operation, request.joining(id), timeout: timeout)
-      if isCombined { store.combinedCalls.noteOldNode() }
+      try await commit(with: request.joining(id + "; commit"), operation, timeout: timeout)
     }
-    try await commit()
   }
 
   /// Waits for the earlier calls, and ends the transaction if an error of `body` has ended it or left it uncertain.
@@ -102,18 +96,15 @@ final class TransactionSession: @unchecked Sendable {
     return id
   }
 
-  /// Sends a read that begins the transaction. Returns nil, without an effect, if the node cannot do that.
+  /// Sends a read that begins the transaction.
   private func begin(with read: ClientRequest, _ operation: String, timeout: Duration) async throws(FileStoreError)
-    -> ClientResponse?
+    -> ClientResponse
   {
-    guard store.combinedCalls.areUsable else { return nil }
     let request = read.joining("begin; isolation=\(level.rawValue)" + (isReadOnly ? "; read-only" : ""))
     let response: ClientResponse
     do throws(FileStoreError) { response = try await send(operation, request, timeout: timeout) } catch {
       lock.withLock { begun = error.problem?.began }
-      guard error.problem?.code == "transaction-not-found" else { throw error }
-      store.combinedCalls.noteOldNode()
-      return nil
+      throw error
     }
     guard let began = response.began else { throw .coding("the response does not name the transaction") }
     lock.withLock { begun = began }
@@ -163,11 +154,8 @@ final class TransactionSession: @unchecked Sendable {
     noteCommit()
   }
 
-  /// Sends a write that commits the transaction. Returns false, without an effect, if the node may be unable to do that.
-  /// Cancellation does not interrupt it.
-  private func commit(with write: ClientRequest, _ operation: String, timeout: Duration) async throws(FileStoreError)
-    -> Bool
-  {
+  /// Sends a write that commits the transaction. Cancellation does not interrupt it.
+  private func commit(with write: ClientRequest, _ operation: String, timeout: Duration) async throws(FileStoreError) {
     guard !Task.isCancelled else { throw .cancelled }
     let task = Task { () -> FileStoreError? in
       do throws(FileStoreError) { _ = try await self.send(operation, write, timeout: timeout) } catch {
@@ -175,12 +163,8 @@ final class TransactionSession: @unchecked Sendable {
       }
       return nil
     }
-    if let error = await task.value {
-      guard ["transaction-not-found", "not-supported"].contains(error.problem?.code) else { throw error }
-      return false
-    }
+    if let error = await task.value { throw error }
     noteCommit()
-    return true
   }
 
   /// Returns nil if a write with a commit has taken effect despite `doubt`. It may not be sent again, so a rollback makes the
@@ -282,19 +266,6 @@ final class TransactionSession: @unchecked Sendable {
     lock.withLock { begun?.coordinator = response.endpoint }
     return response
   }
-}
-
-/// Remembers for a while that a node could not begin or commit a transaction with a call about rows, as one of release 1.1 or in a
-/// cluster that is not finalized cannot.
-final class CombinedCalls: @unchecked Sendable {
-  private let lock = SystemLock()
-  /// Protected by `lock`.
-  private var unusableUntil: ContinuousClock.Instant?
-
-  private static let pause = Duration.seconds(60)
-
-  var areUsable: Bool { lock.withLock { unusableUntil.map { $0 <= .now } ?? true } }
-  func noteOldNode() { lock.withLock { unusableUntil = .now + Self.pause } }
 }
 
 extension ClientRequest {

@@ -185,29 +185,6 @@ private func cancelCurrentTask() { withUnsafeCurrentTask { if let task = $0 { ta
     }
   }
 
-  @Test func anOlderNodeGetsSeparateCallsToBeginAndCommit() async throws {
-    let paths = Locked<[String]>([])
-    let server = try LoopbackServer { request in
-      // The client looks for the leader of the first read in the background.
-      guard !request.path.hasPrefix("/v1/shards") else { return .init(status: 404, body: #"{"code":"not-found"}"#) }
-      let isFirst: Bool = paths.withLock { all in
-        all.append(request.path.hasPrefix("/v1/tables") ? request.method : request.path)
-        return all.count == 1
-      }
-      guard !isFirst else { return .init(status: 404, body: #"{"code":"transaction-not-found","retry":"never"}"#) }
-      return .init(status: 200, body: request.method == "get" ? #"{"count":1}"# : #"{"id":"1"}"#)
-    }
-    defer { server.stop() }
-    let client = try await Observed(plain: server.port)
-    try await client.store.transaction { (tx) async throws -> Void in
-      let counters = tx.table("counters", of: CounterRow.self)
-      _ = try await counters.get(1)
-      try await counters.put(1, CounterRow(count: 2), commit: true)
-    }
-    await client.store.close()
-    #expect(paths.withLock { $0 } == ["get", "/v1/transactions", "get", "put", "/v1/transactions/1/commit"])
-  }
-
   @Test func theServerComputesIncrementsKeysAndRanges() async throws {
     try await withCluster { _, client in
       let created = try await client.counters.increment(1, by: ["count": 5], create: true)

@@ -17,7 +17,6 @@
 public final class FileStore: Sendable {
   public let configuration: Configuration
   private let thread: ClientThread
-  let combinedCalls = CombinedCalls()
 
   /// Creates a client and reads the files named in the configuration. Connections are opened on demand.
   public init(_ configuration: Configuration) async throws(FileStoreError) {

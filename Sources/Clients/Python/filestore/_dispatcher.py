@@ -45,8 +45,6 @@ class Dispatcher:
         self._writers = asyncio.Semaphore(_WRITES_MAX)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._is_closed = False
-        self.separate_calls_until = 0.0
-        """Until this monotonic time, transactions begin and commit with calls of their own, because a node has needed that."""
 
     async def send(self, request: Request, timeout: float | None = None) -> Response:
         """Returns a successful response, or raises a `FileStoreError`."""

@@ -20,9 +20,6 @@ Isolation = Literal["serializable", "repeatable-read", "read-committed"]
 
 _PAUSE_MIN = 0.004
 _PAUSE_MAX = 1.0
-# How a node of release 1.1, or one in a cluster that is not finalized, rejects the parameters of `fs-transaction`.
-_OLD_NODE_CODES = ("transaction-not-found", "not-supported")
-_OLD_NODE_SECONDS = 60.0
 
 
 class Session:
@@ -56,8 +53,7 @@ class Session:
         """Sends a call on rows as part of the transaction."""
         async with self._call(request.operation):
             if self.id is None and request.safety is Safety.READ and "fs-lock" not in request.headers:
-                if response := await self._begin_with(request):
-                    return response
+                return await self._begin_with(request)
             return await self._send(_joined(request, await self._begin()))
 
     async def write(self, request: Request, commits: bool) -> None:
@@ -67,13 +63,7 @@ class Session:
             return
         async with self._call(request.operation):
             transaction = await self._begin()
-            is_combined = self._combines_calls
-            if is_combined and await self._commit_with(_joined(request, f"{transaction}; commit")):
-                return
-            await self._send(_joined(request, transaction))
-            if is_combined:
-                self._note_old_node()
-        await self.commit()
+            await self._commit_with(_joined(request, f"{transaction}; commit"))
 
     async def add_savepoint(self) -> str:
         """Sets a savepoint, and returns its path."""
@@ -132,13 +122,6 @@ class Session:
     def _path(self) -> str:
         return f"/v1/transactions/{self.id}"
 
-    @property
-    def _combines_calls(self) -> bool:
-        return time.monotonic() >= self._dispatcher.separate_calls_until
-
-    def _note_old_node(self) -> None:
-        self._dispatcher.separate_calls_until = time.monotonic() + _OLD_NODE_SECONDS
-
     async def _begin(self) -> str:
         """Begins the transaction with a request of its own, unless it has begun. Returns its ID."""
         if self.id is None:
@@ -148,32 +131,20 @@ class Session:
             self.id = _coding.decode(response.body)["id"]
         return self.id
 
-    async def _begin_with(self, read: Request) -> Response | None:
-        """Sends a read that begins the transaction. Returns None, without an effect, if the node cannot do that."""
+    async def _begin_with(self, read: Request) -> Response:
+        """Sends a read that begins the transaction."""
         def note(response: Response) -> None:
             if "fs-transaction" in response.headers:
                 self.id = response.headers["fs-transaction"]
                 self._coordinator = response.endpoint
 
-        if not self._combines_calls:
-            return None
         header = f"begin; isolation={self._isolation}" + ("; read-only" if self._read_only else "")
-        try:
-            return await self._send(replace(_joined(read, header), on_response=note))
-        except Rejected as error:
-            if self.id is not None or error.problem.code != "transaction-not-found":
-                raise
-        self._note_old_node()
-        return None
+        return await self._send(replace(_joined(read, header), on_response=note))
 
-    async def _commit_with(self, write: Request) -> bool:
-        """Sends a write that commits the transaction. Returns False, without an effect, if the node may be unable to do that."""
+    async def _commit_with(self, write: Request) -> None:
+        """Sends a write that commits the transaction."""
         try:
             await self._send(write)
-        except Rejected as error:
-            if error.problem.code not in _OLD_NODE_CODES:
-                raise
-            return False
         except OutcomeUnknown as error:
             self._failure = _ended()
             try:
@@ -183,7 +154,6 @@ class Session:
                 raise
         self._failure = _ended()
         self._has_committed = True
-        return True
 
     @property
     def _rollback(self) -> Request:
