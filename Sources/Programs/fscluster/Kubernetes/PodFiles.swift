@@ -17,11 +17,6 @@ struct PodFiles {
 
   private let path = Pod.runtimePath
 
-  init(pod: Pod, node: PodNode) {
-    self.pod = pod
-    self.node = node
-  }
-
   func writeConfiguration(_ cluster: ClusterFile, data: String) throws(CommandError) {
     var text = """
       cluster: "\(cluster.name)"

@@ -17,8 +17,6 @@ package final class Binder {
     case mergeCondition = "MERGE WHEN conditions", copyCondition = "COPY FROM WHERE conditions"
 
     var allowsAggregates: Bool { self == .select || self == .having || self == .window }
-    /// Whether an expression in this clause becomes a `StoredExpression`.
-    var isStored: Bool { [.check, .defaultValue, .index, .trigger, .generation, .publication].contains(self) }
     var allowsSubqueries: Bool {
       ![
         .check, .defaultValue, .parameter, .index, .transform, .trigger, .generation, .callArgument, .copyCondition,
@@ -394,10 +392,9 @@ package final class Binder {
   }
 
   /// Returns a scope with the columns of one row of a table.
-  package func scope(for table: TableDescriptor, columns ids: [ColumnID]? = nil) -> (scope: Scope, columns: [ColumnID])
-  {
+  package func scope(for table: TableDescriptor) -> (scope: Scope, columns: [ColumnID]) {
     let scope = Scope()
-    let ids = ids ?? newColumns(of: table, alias: table.name, depth: 0)
+    let ids = newColumns(of: table, alias: table.name, depth: 0)
     scope.add(
       Scope.Range(
         alias: table.name, columns: zip(table.columns, ids).map { Output(name: $0.name, value: reference($1)) }))

@@ -10,8 +10,6 @@ package struct StatementCounters {
   package var retries = 0
   package var cacheHits = 0
   package var crossGroupCalls = 0
-
-  package init() {}
 }
 
 /// What is measured for a finished execution.
@@ -23,14 +21,6 @@ package struct StatementSample: Sendable {
   let hasFailed: Bool
   /// Whether the execution continued a suspended portal, whose call has been counted.
   let isResumed: Bool
-
-  package init(startedAt: Int64, duration: Nanoseconds, counters: StatementCounters, hasFailed: Bool, isResumed: Bool) {
-    self.startedAt = startedAt
-    self.duration = duration
-    self.counters = counters
-    self.hasFailed = hasFailed
-    self.isResumed = isResumed
-  }
 }
 
 /// A finished execution of a statement.
@@ -42,18 +32,6 @@ package struct StatementRecord: Sendable {
   let sample: StatementSample
   /// Nil if the statement succeeded.
   let sqlState: String?
-
-  package init(
-    summary: StatementSummary, database: String, user: String, processID: Int32, sample: StatementSample,
-    sqlState: String?
-  ) {
-    self.summary = summary
-    self.database = database
-    self.user = user
-    self.processID = processID
-    self.sample = sample
-    self.sqlState = sqlState
-  }
 }
 
 /// The totals of one normalized text for one database and user. A prepared statement keeps them, and so needs no lookup.

@@ -66,7 +66,6 @@ extension Clients {
 
   private func acceptFailed(_ code: Int32) {
     guard code != ECANCELED, code != ECONNABORTED, code != EINTR else { return acceptNext() }
-    counters.acceptFailures += 1
     log.write(.warning, "could not accept a connection", ["reason": "\(systemText(code))"])
     if code == EMFILE || code == ENFILE { releaseDescriptor() }
     // Descriptors or memory are exhausted, so an immediate retry would fail too.

@@ -4,7 +4,6 @@ import FSTransport
 final class EdgeCounters {
   var accepted: UInt64 = 0
   var rejected: UInt64 = 0
-  var acceptFailures: UInt64 = 0
   var bytesReceived: UInt64 = 0
   var bytesSent: UInt64 = 0
   var handshakesTimedOut: UInt64 = 0

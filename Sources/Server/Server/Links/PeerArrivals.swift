@@ -22,7 +22,6 @@ final class PeerArrivals {
   private let connections: ConnectionTable
   private let faults: InjectedFaults?
   private(set) var rejected: UInt64 = 0
-  private(set) var payloads: UInt64 = 0
 
   init(
     hello: Hello, node: Node, inbox: Inbox, lanes: Lanes, log: ThrottledLog, connections: ConnectionTable,
@@ -88,7 +87,6 @@ final class PeerArrivals {
     case .payload, .part, .lastPart, .lane:
       guard let payload = try connection.peerReader.take(kind, body) else { return }
       if faults?.drops(from: peer) == true { return }
-      payloads += 1
       if connection.peerReader.lane != lanes.own {
         return lanes.send(payload, from: peer, to: connection.peerReader.lane)
       }

@@ -126,14 +126,8 @@ struct ClusterMaker {
   let plan: ClusterPlan
   let path: String
   /// Extra names for every node's certificate.
-  let hosts: [String]
+  var hosts: [String] = []
   private var stagingPath: String { path + ".making" }
-
-  init(plan: ClusterPlan, path: String, hosts: [String] = []) {
-    self.hosts = hosts
-    self.plan = plan
-    self.path = path
-  }
 
   func make() throws(CommandError) {
     guard access(path, F_OK) != 0 else {
