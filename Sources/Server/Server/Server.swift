@@ -81,9 +81,9 @@ import Logging
 
 /// One lane of a running node, and its event loop. Lane 0 also does the work that concerns the whole process.
 package final class Server {
-  let configuration: ServerConfiguration
+  private let configuration: ServerConfiguration
   let ring: Ring
-  let log: Logger
+  private let log: Logger
   let lanes: Lanes
   let node: Node
   private let budget: TurnBudget
@@ -97,24 +97,24 @@ package final class Server {
   let process: ProcessControl?
   /// Why another lane has failed to start.
   var startupError: StartupError?
-  let files: DiskDriver
+  private let files: DiskDriver
   private let responder: Responder
   package let sql: LaneSQL
   /// Nil unless the setting `otlp-endpoint` is given.
-  let tracing: Tracing?
+  private let tracing: Tracing?
   /// Nil unless the setting `faults` is on.
   let faults: InjectedFaults?
-  let diskSpace: DiskSpace
+  private let diskSpace: DiskSpace
   let reporter: DiagnosticReporter
   /// Holds the directory's lock for the lifetime of the server.
   private let directory: DataDirectory
-  let encryption: Encryption?
+  private let encryption: Encryption?
   let keys: KeyRotator
   let certificates: Certificates
   let diagnostics: Diagnostics
-  let stalls: StallMonitor
+  private let stalls: StallMonitor
   private let remoteSites: RemoteSites
-  var effects = NodeEffects()
+  private var effects = NodeEffects()
   private var events: [NodeEvent] = []
   private var now: Instant
   /// The time in this turn for the input and the small statements of clients. Nil until it has begun.
@@ -128,16 +128,16 @@ package final class Server {
   /// this node processes the remaining input. A lower value writes the log more often than a single table would; a
   /// higher one reduces throughput (`fsbench tables`).
   private static let turnReplicasMax = 144
-  let startedAt: Instant
-  private(set) var memoryMonitor: MemoryMonitor
+  private let startedAt: Instant
+  private var memoryMonitor: MemoryMonitor
   private var nextMeasurement = Instant.zero
   private var idleDetector = IdleDetector()
   private var utilizationMeter = UtilizationMeter()
   private var hugePagePolicy = HugePagePolicy()
   private let hugePages = HugePages()
-  var turns: UInt64 = 0
-  private(set) var notices: NoticeLog
-  let health: HealthMonitor
+  private var turns: UInt64 = 0
+  private var notices: NoticeLog
+  private let health: HealthMonitor
 
   init(_ parts: ServerParts) {
     configuration = parts.configuration
@@ -563,6 +563,53 @@ package final class Server {
     default: break
     }
     notices.report(notice, at: now)
+  }
+
+  // MARK: - Metrics
+
+  /// Returns this lane's metrics. Those of the whole process come from lane 0.
+  func metrics() -> Exposition {
+    let nodeMetrics = NodeMetrics(node: node, auditQueue: lanes.group.auditQueue)
+    let healthMetrics = HealthMetrics(
+      host: configuration.node, node: node, links: links, diskSpace: diskSpace,
+      undecidedDivergences: notices.undecidedDivergences, now: ring.now())
+    let storage = StorageMetrics(
+      node: node, lane: lanes.own, logFiles: files.logFiles, pageFile: files.pageFile, encryption: encryption,
+      keys: keys,
+      checkpoints: notices.checkpoints, startedAt: startedAt)
+    let network = NetworkMetrics(clients: clients, links: links, limitMonitor: health.limitMonitor)
+    let process = ProcessMetrics(
+      node: node, ring: ring, lanes: lanes, budget: memoryMonitor.budget, clientCount: clients.connections.clientCount,
+      turns: turns, startedAt: startedAt)
+    var page = Exposition()
+    nodeMetrics.addNode(&page)
+    sql.reports.addLaneMetrics(to: &page)
+    nodeMetrics.addTransactions(&page)
+    nodeMetrics.addClientLeases(&page)
+    nodeMetrics.addDatacenters(&page)
+    let replicas = node.ownStatus().replicas.filter { lanes.isFirst || $0.shard != Node.systemShard }
+    healthMetrics.addHealth(&page, replicas: replicas)
+    nodeMetrics.addReplica(&page, replicas: replicas)
+    storage.addStorage(&page)
+    cacheSharing.addMetrics(to: &page)
+    network.addEdge(&page)
+    clients.scheduler.addMetrics(to: &page, sessionDelays: sql.reports.sessionDelays)
+    stalls.addMetrics(to: &page, lane: lanes.own)
+    diagnostics.applyDelays.addMetrics(to: &page)
+    network.addLinks(&page)
+    process.addLoop(&page)
+    if lanes.isFirst {
+      nodeMetrics.addAudit(&page)
+      sql.reports.addProcessMetrics(to: &page)
+      VersionMetrics(node: node).addVersions(&page)
+      process.addProcess(&page)
+      certificates.addMetrics(to: &page)
+    }
+    tracing?.addMetrics(to: &page, droppedByNode: node.droppedSpans)
+    if let faults {
+      page.counter("faults_injected_total", "Faults injected (setting faults).", faults.injected)
+    }
+    return page
   }
 
   // MARK: - Starting

@@ -377,6 +377,60 @@ package final class Session {
     if !hasReader, !state.cursors.hasUnfinished { state.currentTransaction?.storage.releaseSnapshot() }
   }
 
+  // MARK: - Single statements
+
+  /// Binds the unnamed portal, with parameters and results in the text format.
+  package func bind(statement: String, texts: [[UInt8]?]) throws {
+    var bytes: [UInt8] = []
+    let ranges = texts.map { text in
+      text.map { text in
+        bytes += text
+        return (bytes.count - text.count)..<bytes.count
+      }
+    }
+    try bytes.withUnsafeBytes {
+      try bind(portal: "", statement: statement, formats: .text, values: ranges, in: $0, resultFormats: .text)
+    }
+  }
+
+  /// Runs one statement as a transaction of its own, for a client that has no session. `begin` is called if it returns rows.
+  /// Throws the statement's error, and 0A000 for a statement that would leave a transaction open.
+  package func runAlone(_ text: [UInt8], parameters: [UntypedParameter], begin: ([ResultColumn]) throws -> Void) throws
+  {
+    try run(text, parameters: parameters, commits: true, begin: begin)
+  }
+
+  /// Like `runAlone`, but leaves the transaction open. The statement is treated like one in a transaction block, so one that would
+  /// commit on its own throws 25001 or 2D000.
+  package func runUncommitted(_ text: [UInt8], parameters: [UntypedParameter], begin: ([ResultColumn]) throws -> Void)
+    throws
+  {
+    let endings = blocks.endings
+    blocks.isInMultipleStatements = true
+    defer { blocks.isInMultipleStatements = false }
+    try run(text, parameters: parameters, commits: false, begin: begin)
+    guard blocks.endings == endings else { throw Self.transactionControlError }
+  }
+
+  private static let transactionControlError = SQLError.unsupported(
+    "a transaction block in this interface",
+    hint: "Each statement is a transaction. Use a PostgreSQL driver for longer ones.")
+
+  private func run(
+    _ text: [UInt8], parameters: [UntypedParameter], commits: Bool, begin: ([ResultColumn]) throws -> Void
+  ) throws {
+    try parse(name: "", text: text, parameterTypes: [])
+    let (types, columns) = try describe(statement: "")
+    guard types.count == parameters.count else {
+      throw SQLError(.syntaxError, "the statement has \(types.count) parameters, but \(parameters.count) were given")
+    }
+    let values = try zip(parameters, types).map { try $0.text(as: $1) }
+    try bind(statement: "", texts: values)
+    try columns.map(begin)
+    _ = try execute(portal: "", rowsMax: .max, commits: commits)
+    guard status == .idle else { throw Self.transactionControlError }
+  }
+
   // MARK: - Execution
 
   /// Runs a portal in a context of its own, and records the execution. Returns false if the portal is suspended.

@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
@@ -92,13 +93,13 @@ struct InformationSchema {
   func answer(_ isTrue: Bool) -> Datum { .text(isTrue ? "YES" : "NO") }
 
   /// Returns the columns that name an object.
-  func naming(_ prefix: String, _ schema: OID, _ name: String) -> Row {
+  private func naming(_ prefix: String, _ schema: OID, _ name: String) -> Row {
     [prefix + "_schema": view.schemaName(schema), prefix + "_name": .text(name)]
   }
 
   private func naming(_ relation: Relation) -> Row { naming("table", relation.identity.schema, relation.identity.name) }
 
-  func merged(_ parts: Row...) -> Row { parts.reduce(into: [:]) { $0.assign($1) } }
+  private func merged(_ parts: Row...) -> Row { parts.reduce(into: [:]) { $0.assign($1) } }
 
   private func owns(_ relation: Relation) -> Bool { principal.owns(view.access.securable(relation)) }
 
@@ -114,7 +115,7 @@ struct InformationSchema {
   }
 
   private var userRelations: [Relation] { sources.baseTables.map(Relation.table) + sources.views.map(Relation.view) }
-  var allRelations: [Relation] { sources.systemTables.map(Relation.system) + userRelations }
+  private var allRelations: [Relation] { sources.systemTables.map(Relation.system) + userRelations }
 
   // MARK: - Schemas and relations
 
@@ -486,7 +487,7 @@ struct InformationSchema {
       of: privileges, on: view.access.securable(relation), named: naming(relation), includesPublic: includesPublic)
   }
 
-  func grants(
+  private func grants(
     of privileges: Privileges, on object: Securable, column: UInt16? = nil, named name: Row, includesPublic: Bool
   ) -> [Row] {
     let list = principal.policy.list(of: object)
@@ -505,6 +506,191 @@ struct InformationSchema {
         return merged(name, own)
       }
     }
+  }
+
+  // MARK: - Domains and composite types
+
+  /// Returns the columns that describe a data type. `prefix` starts the names of those that name it.
+  private func dataType(_ field: Field, prefix: String = "udt") -> Row {
+    let type = field.type
+    var row = merged(
+      naming(prefix, type.definition?.schema ?? view.catalog.schema(providedBy: type.provider) ?? 0, type.name),
+      dimensions(type, field.modifier))
+    row["data_type"] = .text(type.isPlainArray ? "ARRAY" : type.dependency != nil ? "USER-DEFINED" : type.displayName)
+    guard let collation = field.collation.flatMap({ view.catalog.descriptor(of: $0) }) else { return row }
+    return merged(row, naming("collation", collation.schema, collation.name))
+  }
+
+  /// The column of a domain shows the underlying type, and names the domain separately.
+  private func typeColumns(of column: ColumnDescriptor) -> Row {
+    guard var underlying = column.type.underlying, let domain = view.catalog.typeDescriptor(column.type.oid) else {
+      return dataType(column.field)
+    }
+    underlying.collation = column.collation
+    var row = merged(dataType(underlying), naming("domain", domain.schema, domain.name))
+    if domain.columns[0].isNotNull { row["is_nullable"] = answer(false) }
+    return row
+  }
+
+  private func sees(_ type: TypeDescriptor, isOwned: Bool = false) -> Bool {
+    if principal.inherits(type.owner) { return true }
+    guard !isOwned, let definition = view.catalog.stored.userType(type.oid) else { return false }
+    return !principal.privileges(on: Securable(definition, in: view.identity.database)).isEmpty
+  }
+
+  func domains(areOwned: Bool) throws -> [Row] {
+    try view.sources.domains.filter { sees($0, isOwned: areOwned) }.map { (domain: TypeDescriptor) -> Row in
+      var row = merged(naming("domain", domain.schema, domain.name), dataType(domain.columns[0].field))
+      row["domain_default"] = try domain.columns[0].defaultValue.map { .text(try view.printer.display($0, in: nil)) }
+      row["dtd_identifier"] = .text("1")
+      return row
+    }
+  }
+
+  func domainConstraints(areOwned: Bool) throws -> [Row] {
+    var rows: [Row] = []
+    for domain in view.sources.domains where sees(domain, isOwned: areOwned) {
+      for check in domain.checks {
+        var row = merged(naming("domain", domain.schema, domain.name), naming("constraint", domain.schema, check.name))
+        row["is_deferrable"] = answer(false)
+        row["initially_deferred"] = answer(false)
+        row["check_clause"] = try view.constraintDefinition(check.oid, isPretty: false).map {
+          .text(String($0.dropFirst("CHECK ".count)))
+        }
+        rows.append(row)
+      }
+    }
+    return rows
+  }
+
+  func columnDomains() -> [Row] {
+    var rows: [Row] = []
+    for relation in view.sources.userRelations {
+      for column in relation.columns where column.type.isDomain {
+        guard let domain = column.type.definition, principal.inherits(domain.owner) else { continue }
+        let table = naming("table", relation.identity.schema, relation.identity.name)
+        rows.append(merged(table, naming("domain", domain.schema, domain.name), ["column_name": .text(column.name)]))
+      }
+    }
+    return rows
+  }
+
+  func compositeTypes() -> [Row] {
+    let fixed: Row = ["user_defined_type_category": .text("STRUCTURED"), "is_instantiable": answer(true)]
+    return view.sources.compositeTypes.filter { sees($0) }.map {
+      merged(naming("user_defined_type", $0.schema, $0.name), fixed)
+    }
+  }
+
+  func attributes() -> [Row] {
+    var rows: [Row] = []
+    for type in view.sources.compositeTypes where sees(type) {
+      for column in type.columns {
+        let own: Row = [
+          "attribute_name": .text(column.name), "ordinal_position": .integer(column.id), "is_nullable": answer(true),
+          "dtd_identifier": .text(String(column.id)), "is_derived_reference_attribute": answer(false),
+        ]
+        rows.append(merged(naming("udt", type.schema, type.name), dataType(column.field, prefix: "attribute_udt"), own))
+      }
+    }
+    return rows
+  }
+
+  // MARK: - Views that span several kinds of objects
+
+  private var database: DatabaseDescriptor { view.transaction.database }
+
+  private func object(_ kind: String, _ schema: OID, _ name: String) -> Row {
+    merged(naming("object", schema, name), ["object_type": .text(kind)])
+  }
+
+  private func isDomain(_ type: UserType) -> Bool { view.catalog.type(type.oid)?.isDomain == true }
+
+  func usagePrivileges(includesPublic: Bool) -> [Row] {
+    let everyone: Row = [
+      "grantor": .text(Role.administratorName), "grantee": .text("PUBLIC"), "privilege_type": .text("USAGE"),
+      "is_grantable": answer(false),
+    ]
+    var rows: [Row] = []
+    for collation in CollationListing.all(in: view.catalog)
+    where includesPublic || principal.inherits(Role.administratorName) {
+      rows.append(merged(object("COLLATION", collation.schema, collation.name), everyone))
+    }
+    for type in view.catalog.stored.types where isDomain(type) {
+      let name = object("DOMAIN", type.schema, type.name)
+      rows += grants(of: .usage, on: Securable(type, in: database), named: name, includesPublic: includesPublic)
+    }
+    for sequence in view.sources.sequences {
+      let name = object("SEQUENCE", sequence.schema, sequence.name)
+      rows += grants(
+        of: .usage, on: Securable(.sequence(sequence), in: database), named: name, includesPublic: includesPublic)
+    }
+    return rows
+  }
+
+  func rowTypePrivileges(includesPublic: Bool) -> [Row] {
+    var types = view.catalog.stored.types.filter { view.catalog.type($0.oid)?.isComposite == true && !isDomain($0) }
+    for relation in view.sources.userRelations where relation.kind == .table || relation.kind == .view {
+      if let type = view.catalog.rowType(of: relation).definition { types.append(type) }
+    }
+    return types.flatMap { type -> [Row] in
+      let name = naming("udt", type.schema, type.name)
+      let rows = grants(of: .usage, on: Securable(type, in: database), named: name, includesPublic: includesPublic)
+      return rows.map { merged($0, ["privilege_type": .text("TYPE USAGE")]) }
+    }
+  }
+
+  func viewColumns() -> [Row] {
+    var rows: [Row] = []
+    for stored in view.sources.views {
+      for oid in Set(stored.dependencies).sorted() {
+        guard let relation = view.catalog.relation(oid), principal.owns(Securable(relation, in: database)) else {
+          continue
+        }
+        let used: [UInt16] = stored.references.filter { $0.oid == oid }.flatMap { $0.usedColumns }
+        let names = merged(
+          naming("view", stored.schema, stored.name), naming("table", relation.identity.schema, relation.identity.name))
+        for column in relation.columns where used.contains(column.id) {
+          rows.append(merged(names, ["column_name": .text(column.name)]))
+        }
+      }
+    }
+    return rows
+  }
+
+  /// Returns a row for each column, attribute, domain, parameter and result that the user can see. With `onlyArrays`, it describes
+  /// the type of the elements.
+  func typeUses(onlyArrays: Bool) -> [Row] {
+    var rows: [Row] = []
+    func add(_ uses: [(number: Int, type: SQLType)], of securable: Securable, _ name: Row) {
+      guard principal.owns(securable) || !principal.privileges(on: securable).isEmpty else { return }
+      for (number, type) in uses {
+        if !onlyArrays {
+          rows.append(merged(name, ["dtd_identifier": .text("\(number)")]))
+        } else if type.isPlainArray, let element = type.element {
+          let own: Row = [
+            "collection_type_identifier": .text("\(number)"), "dtd_identifier": .text("a\(number)"),
+            "data_type": .text(element.definition == nil ? element.displayName : "USER-DEFINED"),
+          ]
+          rows.append(
+            merged(name, own, naming("udt", element.definition?.schema ?? SchemaDescriptor.system.oid, element.name)))
+        }
+      }
+    }
+    for relation in allRelations {
+      let name = object("TABLE", relation.identity.schema, relation.identity.name)
+      add(relation.columns.map { (Int($0.id), $0.type) }, of: Securable(relation, in: database), name)
+    }
+    for type in view.catalog.stored.types {
+      let name = object(isDomain(type) ? "DOMAIN" : "USER-DEFINED TYPE", type.schema, type.name)
+      add(type.kind.parts.enumerated().map { ($0 + 1, $1.type) }, of: Securable(type, in: database), name)
+    }
+    for routine in view.catalog.stored.routines {
+      let types: [SQLType] = [routine.result] + routine.parameters.map { $0.type }
+      let name = object("ROUTINE", routine.schema, "\(routine.name)_\(routine.oid)")
+      add(types.enumerated().map { ($0, $1) }, of: Securable(routine, in: database), name)
+    }
+    return rows
   }
 }
 

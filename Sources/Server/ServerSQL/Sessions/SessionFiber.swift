@@ -17,6 +17,30 @@ import Synchronization
 /// has its transactions and its engine. If they differ, the session is a *guest* of the storage lane, and the fiber goes to whichever
 /// it needs next. It waits for a condition in the lane that owns the condition. Only an interruption has to wake it in both.
 final class SessionFiber: @unchecked Sendable {
+  /// What the session tells the handler of its client.
+  enum Message {
+    case output([UInt8])
+    /// The session has taken input that had reached its limit.
+    case resumedInput
+    /// The last output of an `SQLRequest`, or its error.
+    indirect case completed(Result<[UInt8], SQLError>, isReplayed: Bool)
+    /// The reply to an `SQLTableRequest`.
+    indirect case replied(Reply)
+    /// The session or one of its helpers has trapped. It takes the place of any outstanding result, and `finished` follows.
+    indirect case trapped(SQLError)
+    /// The fiber is about to end.
+    case finished
+  }
+
+  /// What the session has of one lane.
+  struct Seat {
+    let lane: LaneID
+    let id: SessionID
+    let node: GuardedSession
+    let helpers: ScanHelpers
+    unowned(unsafe) let sessions: SQLSessions
+  }
+
   let key: CancelKey
   /// The session's ID in its home lane.
   var id: SessionID { home.id }
