@@ -124,13 +124,8 @@ struct SettingList: Decodable {
 }
 
 extension Cluster {
-  /// Returns the settings that a joining node copies from a member's file. Release 1.1 reports none.
+  /// Returns the settings that a joining node copies from a member's file.
   func inheritedSettings() throws(CommandError) -> [String: String] {
-    let response = try response(to: ClientRequest(.get, SettingList.path))
-    guard let problem = response.problem else {
-      return try Cluster.decode(SettingList.self, response.body, of: SettingList.path).inherited
-    }
-    guard problem.status == 404 else { throw Cluster.error(problem) }
-    return [:]
+    try decode(SettingList.self, SettingList.path).inherited
   }
 }
