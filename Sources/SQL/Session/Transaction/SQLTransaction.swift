@@ -317,7 +317,7 @@ package final class SQLTransaction {
     }
   }
 
-  @inline(__always) func passFence(of table: TableDescriptor) throws {
+  @inline(__always) private func passFence(of table: TableDescriptor) throws {
     if table.hasNamedStorage { try TransactionFences(storage: storage, node: node).pass(table) }
   }
 
