@@ -181,9 +181,6 @@ package final class Function: Sendable, Equatable {
 
   /// Returns nil if an optional argument was omitted.
   package func optional(_ position: Int) -> Datum? { position < values.count ? values[position] : nil }
-
-  /// Returns the text form of an argument that is not null.
-  func text(_ position: Int) throws -> [UInt8] { try TextFormat.format(values[position], as: types[position], context) }
 }
 
 package enum Comparison: String, CaseIterable, Sendable {

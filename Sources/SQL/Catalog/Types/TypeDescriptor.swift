@@ -58,7 +58,6 @@ package struct TypeDescriptor: Codable, Sendable {
 
   /// The OID of a composite type's row in `pg_class`.
   package var relationOID: OID { oid + 2 }
-  package var storedExpressions: [StoredExpression] { columns.compactMap(\.defaultValue) + checks.map(\.expression) }
   package var usedFunctions: [OID] { range?.difference.map { $0 >= 16_384 ? [$0] : [] } ?? [] }
 
   /// The table in whose scope the stored expressions are bound.

@@ -12,7 +12,6 @@ import FSSQLTypes
 /// a published change yields nothing.
 final class PGOutput: OutputPlugin {
   private let access: SessionAccess
-  private let settings: SessionSettings
   private let statement: StatementContext
   private let publicationNames: [String]
   private let writer: PGOutputWriter
@@ -38,7 +37,6 @@ final class PGOutput: OutputPlugin {
   ) throws {
     let parsed = try PGOutputOptions(options)
     self.access = access
-    self.settings = settings
     self.statement = statement
     publicationNames = parsed.publications
     sendsMessages = parsed.sendsMessages

@@ -191,14 +191,6 @@ struct ReplicationSlots: SlotCommands {
 
   /// Passes events to `visit`, up to the present, the LSN `end`, or the first commit for which `visit` returns false. With `confirms`,
   /// the slot then moves past them.
-  func read(_ name: String, upTo end: LogSequenceNumber?, confirms: Bool, visit: (DecodedEvent) throws -> Bool)
-    throws
-  {
-    let reader = try makeReader(name, from: .zero)
-    defer { reader.unlock() }
-    try read(reader, upTo: end, confirms: confirms, visit: visit)
-  }
-
   private func read(
     _ reader: SlotReader, upTo end: LogSequenceNumber?, confirms: Bool, visit: (DecodedEvent) throws -> Bool
   ) throws {
