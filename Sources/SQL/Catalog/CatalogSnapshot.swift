@@ -1,4 +1,3 @@
-import FSPrimitives
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema

@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Runs the phases of optimization on a statement (Docs/Decisions/0177).

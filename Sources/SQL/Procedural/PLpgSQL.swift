@@ -2,7 +2,6 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLSession
-import FSSQLSyntax
 import FSSQLTypes
 
 /// The entry point of the language.

@@ -1,4 +1,3 @@
-import FileStoreClient
 import FoundationEssentials
 
 import struct FSTables.ClusterVersion

@@ -3,7 +3,6 @@ import FSAdmin
 import FSEncoding
 import FSSchema
 import FSSealing
-import FileStoreClient
 import FoundationEssentials
 
 /// Runs `backup create`: locks the destination, cleans up after earlier runs, and decides which backups to take.

@@ -1,6 +1,5 @@
 import FSAdmin
 import FSSchema
-import FileStoreClient
 
 /// Writes the change feed as a series of incremental backups.
 ///

@@ -1,7 +1,6 @@
 import FSAdmin
 import FSEncoding
 import FSSchema
-import FileStoreClient
 import Glibc
 
 /// Copies all tables at one pinned snapshot.

@@ -1,7 +1,6 @@
 import FSAdmin
 import FSEncoding
 import FSSchema
-import FSTables
 
 /// Writes rows as CSV that `fscluster import` and PostgreSQL's `COPY` read back unchanged.
 ///

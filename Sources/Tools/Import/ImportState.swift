@@ -1,6 +1,5 @@
 import FSAdmin
 import FSSchema
-import FSTables
 import FoundationEssentials
 
 /// The contents of `FILE.fsimport`: how far an import got. The file is replaced about once a second and when the import ends.

@@ -3,7 +3,6 @@ import FSEncoding
 import FSJournal
 import FSNode
 import FSPrimitives
-import FSRaft
 import FSSchema
 import FSStore
 import FSTables

@@ -1,5 +1,4 @@
 import FSAdmin
-import FSPrimitives
 import FSTransport
 import FileStoreClient
 

@@ -1,6 +1,5 @@
 import ArgumentParser
 import FSAdmin
-import FSPrimitives
 import FSTables
 import FileStoreClient
 

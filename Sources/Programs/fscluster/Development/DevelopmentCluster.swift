@@ -1,6 +1,5 @@
 import FSAdmin
 import FSEncoding
-import FSPrimitives
 import FSRing
 import FSTransport
 import FoundationEssentials

@@ -1,6 +1,4 @@
 import FSAdmin
-import FSPrimitives
-import FileStoreClient
 import Glibc
 
 /// The sidecar: renews the pod's certificate, takes the steps of `MembershipPlanner`, and reports the pod as ready once

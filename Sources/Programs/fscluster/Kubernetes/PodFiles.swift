@@ -1,5 +1,4 @@
 import FSAdmin
-import FSPrimitives
 import FSRing
 import FSTransport
 import Glibc

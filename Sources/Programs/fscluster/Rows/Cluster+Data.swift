@@ -1,5 +1,4 @@
 import FSAdmin
-import FSSchema
 import FileStoreClient
 
 // Requests of the commands that read and write rows and tables, whose errors have their own exit codes.

@@ -1,6 +1,5 @@
 import ArgumentParser
 import FSAdmin
-import FSEncoding
 import FSImport
 import FSSchema
 

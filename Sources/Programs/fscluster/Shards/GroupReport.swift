@@ -1,5 +1,4 @@
 import FSAdmin
-import FileStoreClient
 
 /// The output of `fscluster shards --groups`: each colocation group with its tables, and the statements that cross groups.
 struct GroupReport: Encodable {

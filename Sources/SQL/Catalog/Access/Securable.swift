@@ -1,6 +1,5 @@
 import FSSQLSyntax
 import FSSQLTypes
-import FSSchema
 
 /// An object on which privileges can be granted.
 package struct Securable: Sendable {

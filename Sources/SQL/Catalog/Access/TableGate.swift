@@ -1,6 +1,5 @@
 import FSSQLSyntax
 import FSSQLTypes
-import FSSchema
 
 /// Decides who may use a table outside the plans of SQL: in the row API, in feeds, bookmarks and watches, and under a lease
 /// (Docs/Decisions/0262).

@@ -1,5 +1,3 @@
-import FSSQLSyntax
-
 /// The record that a dropped database leaves until its storage has been removed. Feeds can still read its last changes.
 ///
 /// Its JSON is that of the descriptor, with one further field that earlier releases ignore.

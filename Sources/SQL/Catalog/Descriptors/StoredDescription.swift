@@ -1,4 +1,3 @@
-import FSPrimitives
 import FSSQLTypes
 import FSSchema
 import FSTables

@@ -1,4 +1,3 @@
-import FSSQLSyntax
 import FSSQLTypes
 
 /// What CREATE STATISTICS asks ANALYZE to measure. It is stored as JSON, in an `AddOnDescriptor`.

@@ -1,4 +1,3 @@
-import FSSQLSyntax
 import FSSQLTypes
 
 // Lookups of types.

@@ -1,4 +1,3 @@
-import FSEncoding
 import FSSQLTypes
 import FSSchema
 

@@ -1,4 +1,3 @@
-import FSSQLSyntax
 import FSSQLTypes
 
 /// The rules for partitions and for inheritance. A child compares itself with its parents, so no rule visits all partitions.

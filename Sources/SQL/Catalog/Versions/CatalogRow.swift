@@ -1,6 +1,5 @@
 import FSSQLTypes
 import FSSchema
-import FSTables
 import Synchronization
 
 /// Counts the memory of the decoded rows of a catalog for as long as they exist, whichever version, lane or session holds them.

@@ -1,7 +1,6 @@
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
-import FSSQLSyntax
 import FSSQLTypes
 
 /// The output plugin `pgoutput`. It turns the events of a slot into the messages for one consumer's publications.

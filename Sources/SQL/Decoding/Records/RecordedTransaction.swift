@@ -1,10 +1,8 @@
 import FSEncoding
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
-import FSSchema
 import FSTables
 
 /// Restores every change of one transaction, in order, from its `ChangeRecord`s and its net effects (Docs/Decisions/0237).

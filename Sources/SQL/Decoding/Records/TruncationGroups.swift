@@ -1,4 +1,3 @@
-import FSSQLCatalog
 import FSSQLTypes
 
 /// The tables that a transaction has truncated, as a disjoint-set forest. Two are in one group if a statement has truncated both, or

@@ -1,10 +1,8 @@
 import FSAPI
 import FSEncoding
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
-import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 

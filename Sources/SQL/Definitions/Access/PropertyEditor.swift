@@ -2,7 +2,6 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
-import FSTables
 
 /// Changes the settings and comments of roles and databases, which are part of the policy (Docs/Decisions/0135).
 ///

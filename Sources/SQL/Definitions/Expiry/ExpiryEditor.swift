@@ -2,7 +2,6 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
-import FSTables
 
 /// Sets and resets the storage parameter `expiry_column` (Docs/Decisions/0220). `ExpiryReaction` does the rest.
 struct ExpiryEditor: TableOptionEditor {

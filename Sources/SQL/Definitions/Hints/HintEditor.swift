@@ -2,7 +2,6 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
-import FSTables
 
 /// Checks and stores `StorageHints`. PostgreSQL's rules apply although the hints have no effect, so that a dump loads there.
 struct HintEditor {

@@ -3,7 +3,6 @@ import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
-import FSTables
 
 /// The stored result of the last check, in the catalog of the default database. It needs cluster version 4.
 ///

@@ -1,7 +1,6 @@
 import FSAPI
 import FSSQLCatalog
 import FSSQLExecutor
-import FSSQLPlanner
 import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes

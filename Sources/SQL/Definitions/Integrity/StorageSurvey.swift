@@ -4,7 +4,6 @@ import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
-import FSTables
 
 /// Finds the stored tables that nothing uses, and that `StorageSweeper` will never remove.
 ///

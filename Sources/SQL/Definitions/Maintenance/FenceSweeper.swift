@@ -2,7 +2,6 @@ import FSAPI
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
-import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

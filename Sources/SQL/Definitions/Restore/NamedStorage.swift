@@ -3,7 +3,6 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
 import FSSchema
-import FSTables
 
 /// The typed storage that a restore fills under its table's own name, so that the node can serve that table afterwards.
 ///

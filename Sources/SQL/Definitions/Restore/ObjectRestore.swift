@@ -4,7 +4,6 @@ import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
-import FSTables
 
 /// The cluster's side of restoring one table, schema or database (Docs/Decisions/0119). `RestoreCall` lists the steps.
 ///

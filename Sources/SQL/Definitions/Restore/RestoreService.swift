@@ -3,7 +3,6 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
-import FSSchema
 
 /// Serves a `RestoreCall`. It must be called on one fiber or thread with a stack of `SQLLimits.stackBytes`.
 package final class RestoreService {

@@ -1,13 +1,11 @@
 import FSAPI
 import FSEncoding
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
-import FSTables
 
 /// ANALYZE: counts a table's rows, summarizes a random sample of them, and stores the result in the catalog.
 struct TableAnalyzer {

@@ -1,5 +1,4 @@
 import FSAPI
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage

@@ -2,10 +2,8 @@ import FSAPI
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
-import FSSQLPlanner
 import FSSQLSession
 import FSSQLStorage
-import FSSQLSyntax
 import FSSQLTypes
 import FSTables
 

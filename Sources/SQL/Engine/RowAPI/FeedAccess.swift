@@ -3,7 +3,6 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
 import FSSchema
-import FSTables
 
 /// Checks that a user may read changes: the role `fs_changes`, and the `TableGate` of each table. The checks throw 42501.
 ///

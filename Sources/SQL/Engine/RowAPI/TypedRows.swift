@@ -1,7 +1,6 @@
 import FSAPI
 import FSEncoding
 import FSSQLCatalog
-import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 import FSTables

@@ -1,6 +1,4 @@
 import FSAPI
-import FSPrimitives
-import FSSQLCatalog
 import FSSQLStorage
 import FSSchema
 import FSTables

@@ -3,8 +3,6 @@ import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
-import FSTables
-import FSVectors
 
 /// State that a part of a compiled plan keeps until the execution ends, however often its operator is closed and opened.
 protocol ExecutionCache: AnyObject {

@@ -1,9 +1,7 @@
-import FSPrimitives
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
 import FSTables
-import FSVectors
 
 /// Lets the shards of a scan drop the rows that cannot be among the first of a sort with a limit (Docs/Decisions/0206).
 ///

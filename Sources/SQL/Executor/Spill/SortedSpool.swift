@@ -1,7 +1,5 @@
-import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
-import FSVectors
 
 /// Sorts rows by their first value outside a plan. Many rows move to temporary files.
 ///

@@ -1,5 +1,4 @@
 import FSCCrypt
-import FSSQLTypes
 import Glibc
 import Synchronization
 

@@ -1,7 +1,5 @@
 import FSSQLCatalog
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Chooses the indexes for a scan, and the parts of them to read (Docs/Decisions/0181).

@@ -3,7 +3,6 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
-import FSVectors
 
 /// Lets an approximate index find the rows that a sort by distance needs for its limit (Docs/Decisions/0235).
 ///

@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes

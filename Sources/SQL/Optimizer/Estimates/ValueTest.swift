@@ -1,4 +1,3 @@
-import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLTypes

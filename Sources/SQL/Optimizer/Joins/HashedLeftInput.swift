@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// The rule `hash_left_input`: an outer, semi or anti join hashes its left input if that is much smaller, and streams the right one.

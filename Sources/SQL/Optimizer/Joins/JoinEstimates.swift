@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Estimates the rows of the steps of a join order. It consults the statistics once for each link.

@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// The plans for the inputs of a `JoinGraph`. Each input has one for all its rows. The others are made when the search first needs

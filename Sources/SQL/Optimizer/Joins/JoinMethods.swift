@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Chooses the cheapest method for one step of a join order. It asks for another plan of the input only if that could win.

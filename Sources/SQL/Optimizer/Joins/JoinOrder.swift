@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Chooses the order in which the inputs of a `JoinGraph` are added to the result.

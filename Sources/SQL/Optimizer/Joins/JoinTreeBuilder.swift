@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Builds the plan for the steps that `JoinOrder` has chosen.

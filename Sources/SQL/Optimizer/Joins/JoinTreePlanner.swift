@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Plans a tree of adjacent joins, and their inputs (Docs/Decisions/0179).

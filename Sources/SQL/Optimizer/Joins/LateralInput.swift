@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLTypes
 
 /// The rule `batch_lateral_keys`: a lateral item fetches the rows for a batch of left rows together, as a subquery does.
 ///

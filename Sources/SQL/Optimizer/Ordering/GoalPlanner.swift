@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Plans an operation whose conditions have been placed, by deriving the goals of its inputs from its own (Docs/Decisions/0180).

@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Repeats a sort and its limit on the left input of left joins, so that only those rows are joined.

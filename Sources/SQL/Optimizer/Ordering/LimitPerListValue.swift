@@ -1,6 +1,5 @@
 import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Reads only the first rows for each value of a list, from an index that has the order after the list's column.

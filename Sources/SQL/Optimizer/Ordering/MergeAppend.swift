@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Merges the sorted branches of UNION ALL, for a consumer that wants the first rows in some order.

@@ -1,6 +1,5 @@
 import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Computes `min` and `max` from the first matching entry of an index. Several calls are computed separately, and joined.

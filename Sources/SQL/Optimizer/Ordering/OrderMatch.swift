@@ -1,4 +1,3 @@
-import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLTypes
 

@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Groups rows, or removes their duplicates, in the order of some of the keys, for a consumer that wants the first groups.

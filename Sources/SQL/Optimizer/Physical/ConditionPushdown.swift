@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Divides the conditions above an operation into those that its inputs can evaluate and those that must stay above it.

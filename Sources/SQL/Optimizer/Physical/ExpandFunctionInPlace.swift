@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 
 /// Replaces the lateral join with a set-returning function by a projection, which handles a batch of rows at a time.
 ///

@@ -1,7 +1,5 @@
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Copies an optimized plan for the leaves that its parameters select (Docs/Decisions/0205).

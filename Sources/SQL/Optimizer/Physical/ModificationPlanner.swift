@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Plans the input of an INSERT, an UPDATE, a DELETE or a MERGE.

@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Turns a logical plan into one that can run. It works from the top down, and carries conditions and a goal toward the scans.

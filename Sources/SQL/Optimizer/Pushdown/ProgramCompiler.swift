@@ -2,7 +2,6 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLTypes
 import FSTables
-import FSVectors
 
 /// Translates expressions on the columns of one scan to the instructions of a `ScanProgram`.
 struct ProgramCompiler {

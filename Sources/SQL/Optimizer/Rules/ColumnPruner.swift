@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Removes the columns that a statement does not use, and finds the subqueries and common tables that remain.

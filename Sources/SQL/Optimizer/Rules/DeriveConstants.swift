@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// `derive_constants`: copies the comparison of a column with a fixed value to the columns that are equal to it.

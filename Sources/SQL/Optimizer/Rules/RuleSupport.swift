@@ -1,6 +1,5 @@
 import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 // The properties of plans and expressions on which several rules rely.

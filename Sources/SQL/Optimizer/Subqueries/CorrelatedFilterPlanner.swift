@@ -1,6 +1,5 @@
 import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Plans a filter that compares rows with the values of an enclosing query.

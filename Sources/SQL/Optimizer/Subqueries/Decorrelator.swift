@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Turns subqueries into joins, from the inside out, by `SubqueryToSemiJoin` and `SubqueryToGroupedJoin`. All other subqueries stay

@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// `subquery_as_list`: in a statement that locks or writes, turns IN with a limited subquery into a list of keys for an index.

@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// `subquery_to_grouped_join`: turns a scalar aggregate with equalities into a left join, unless an index serves the subquery.

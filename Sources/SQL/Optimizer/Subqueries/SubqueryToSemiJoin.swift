@@ -1,7 +1,5 @@
-import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLSyntax
-import FSSQLTypes
 
 /// `subquery_to_semi_join`: turns IN, EXISTS or NOT EXISTS into a semi join or an anti join.
 ///

@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 // Derives the lookups of a system table from the conditions on its rows (Docs/Decisions/0107).

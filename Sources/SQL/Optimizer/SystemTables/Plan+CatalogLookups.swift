@@ -1,7 +1,5 @@
 import FSSQLCatalog
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 // Passes the keys of a join to the scan of a system table (Docs/Decisions/0107).

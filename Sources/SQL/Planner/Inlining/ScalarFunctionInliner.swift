@@ -1,6 +1,5 @@
 import FSSQLCatalog
 import FSSQLFunctions
-import FSSQLSyntax
 import FSSQLTypes
 
 /// `inline_scalar_function`: replaces the call of a function whose body is `SELECT expression` by that expression.

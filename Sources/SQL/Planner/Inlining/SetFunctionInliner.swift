@@ -1,6 +1,5 @@
 import FSSQLCatalog
 import FSSQLFunctions
-import FSSQLSyntax
 import FSSQLTypes
 
 /// `inline_set_function`: replaces a set-returning function in FROM by its query, which conditions and joins can then enter.

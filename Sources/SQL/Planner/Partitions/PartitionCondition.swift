@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Writes the condition that the bounds of a partition and of its ancestors imply, in PostgreSQL's form. The caller decides how

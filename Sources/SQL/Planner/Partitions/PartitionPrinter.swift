@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Writes partition keys, bounds and the conditions that bounds imply, in PostgreSQL's form.

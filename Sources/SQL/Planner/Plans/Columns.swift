@@ -1,6 +1,4 @@
 import FSSQLCatalog
-import FSSQLFunctions
-import FSSQLSyntax
 import FSSQLTypes
 
 /// A column of a statement's result.

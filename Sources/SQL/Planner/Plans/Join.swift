@@ -1,5 +1,3 @@
-import FSSQLCatalog
-import FSSQLFunctions
 import FSSQLSyntax
 import FSSQLTypes
 

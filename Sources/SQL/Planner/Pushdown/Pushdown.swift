@@ -1,5 +1,3 @@
-import FSSQLCatalog
-import FSSQLTypes
 import FSTables
 
 /// The part of a query that the shards of one scan compute (Docs/Decisions/0057).

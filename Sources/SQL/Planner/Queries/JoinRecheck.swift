@@ -1,4 +1,3 @@
-import FSSQLSyntax
 import FSSQLTypes
 
 /// How a row of FROM follows a change of its locked rows, at read committed.

@@ -1,4 +1,3 @@
-import FSSQLSyntax
 import FSSQLTypes
 
 /// The columns that a modification returns in addition to the table's, so that RETURNING can tell what has happened to a row.

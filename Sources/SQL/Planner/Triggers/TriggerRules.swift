@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLSyntax
 import FSSQLTypes
 
 /// The triggers that a statement can fire on one table or view, with their conditions bound.

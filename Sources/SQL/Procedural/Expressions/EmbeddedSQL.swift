@@ -1,4 +1,3 @@
-import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes

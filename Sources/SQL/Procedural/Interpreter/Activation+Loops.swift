@@ -1,5 +1,4 @@
 import FSSQLSession
-import FSSQLSyntax
 import FSSQLTypes
 
 extension Activation {

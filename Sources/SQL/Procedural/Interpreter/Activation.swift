@@ -1,6 +1,5 @@
 import FSSQLExecutor
 import FSSQLSession
-import FSSQLSyntax
 import FSSQLTypes
 
 /// One call of a body. It decides which statement runs next, and leaves the simple statements to its collaborators.

@@ -1,4 +1,3 @@
-import FSSQLFunctions
 import FSSQLSession
 import FSSQLTypes
 

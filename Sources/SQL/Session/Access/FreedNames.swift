@@ -1,10 +1,8 @@
 import FSAPI
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
-import FSTables
 
 /// Keeps the access list of dropped storage from applying to new storage with the same name (Docs/Decisions/0173).
 ///

@@ -1,7 +1,6 @@
 import FSAPI
 import FSEncoding
 import FSSQLCatalog
-import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLSyntax

@@ -1,5 +1,4 @@
 import FSAPI
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes

@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLSyntax
 import FSSQLTypes
 
 /// The only ways to change the current role or the authority of a session for a part of its work (Docs/Internals/Authority.md).

@@ -1,7 +1,5 @@
-import FSAPI
 import FSPrimitives
 import FSSQLTypes
-import FSSchema
 import FSTables
 
 /// OIDs that a session has taken from a database's allocator, at the cost of a commit.

@@ -2,7 +2,6 @@ import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
-import FSTables
 
 /// The stored tables that a transaction has filled by rewriting or converting a table.
 ///

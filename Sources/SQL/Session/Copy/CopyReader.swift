@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLExecutor
 import FSSQLStorage
 import FSSQLTypes
 

@@ -1,6 +1,5 @@
 import FSEncoding
 import FSSQLCatalog
-import FSSQLExecutor
 import FSSQLStorage
 import FSSQLTypes
 

@@ -1,7 +1,5 @@
 import FSAPI
-import FSPrimitives
 import FSSQLCatalog
-import FSSQLPlanner
 import FSSQLTypes
 import FSSchema
 

@@ -1,6 +1,5 @@
 import FSSQLCatalog
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Describes one operation of a plan, without its inputs and its numbers.

@@ -4,7 +4,6 @@ import FSSQLExecutor
 import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLStorage
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Produces the output of EXPLAIN (Docs/Decisions/0182).

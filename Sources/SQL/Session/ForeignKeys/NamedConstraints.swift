@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
 

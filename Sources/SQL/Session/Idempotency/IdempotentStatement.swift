@@ -1,5 +1,4 @@
 import FSAPI
-import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLStorage

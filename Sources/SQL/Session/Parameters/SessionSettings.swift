@@ -1,5 +1,4 @@
 import FSPrimitives
-import FSSQLFunctions
 import FSSQLTypes
 
 /// The values of a session's parameters: the current ones, those that a commit keeps, and those that RESET restores.

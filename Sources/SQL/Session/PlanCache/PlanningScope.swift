@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLTypes
 

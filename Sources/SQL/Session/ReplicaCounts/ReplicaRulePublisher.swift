@@ -1,6 +1,4 @@
-import FSAPI
 import FSSQLCatalog
-import FSSQLTypes
 import FSTables
 
 /// Copies the committed `ReplicaChoices` to the system shard, where the scheduler finds them (Docs/Decisions/0198).

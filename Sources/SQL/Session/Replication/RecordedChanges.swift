@@ -2,7 +2,6 @@ import FSAPI
 import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
-import FSSchema
 import FSTables
 
 /// What a transaction records for replication slots besides the changes of rows, and the commit of all its records

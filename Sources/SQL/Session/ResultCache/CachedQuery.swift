@@ -5,7 +5,6 @@ import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
-import FSSchema
 
 /// One execution of a query that can use the result cache. It finds a valid entry, or collects the rows for a new one.
 package final class CachedQuery: ResultCollector {

@@ -3,8 +3,6 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLStorage
 import FSSQLTypes
-import FSSchema
-import FSTables
 
 /// The counters of a lane's result cache.
 package struct ResultCacheStatistics: Sendable {

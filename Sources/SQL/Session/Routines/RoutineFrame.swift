@@ -1,4 +1,3 @@
-import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes

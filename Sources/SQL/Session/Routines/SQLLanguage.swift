@@ -2,7 +2,6 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Routines whose bodies are lists of SQL statements. The rows of the last one are the result.

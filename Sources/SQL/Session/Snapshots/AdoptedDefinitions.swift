@@ -3,8 +3,6 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
-import FSSchema
-import FSTables
 
 /// The catalog of a transaction's snapshot, with the latest definitions of the tables that it writes or locks (Docs/Decisions/0163).
 ///

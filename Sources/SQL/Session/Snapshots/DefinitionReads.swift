@@ -1,10 +1,8 @@
 import FSAPI
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
-import FSSchema
 import FSTables
 
 /// Makes the commit of a serializable transaction validate the definitions behind its reads (Docs/Decisions/0163).

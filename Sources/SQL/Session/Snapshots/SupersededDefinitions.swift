@@ -1,8 +1,6 @@
 import FSSQLCatalog
 import FSSQLStorage
-import FSSQLSyntax
 import FSSQLTypes
-import FSTables
 
 /// Compares the catalog at a transaction's snapshot with the latest one (Docs/Decisions/0264).
 ///

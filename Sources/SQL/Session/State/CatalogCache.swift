@@ -1,4 +1,3 @@
-import FSAPI
 import FSSQLCatalog
 import FSSQLTypes
 import FSTables

@@ -2,7 +2,6 @@ import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
-import FSTables
 
 /// What a transaction has changed besides rows: the catalog, named storage and the access policy.
 ///

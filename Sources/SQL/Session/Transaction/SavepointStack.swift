@@ -1,5 +1,3 @@
-import FSPrimitives
-import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema

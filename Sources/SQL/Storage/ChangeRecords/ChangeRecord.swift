@@ -22,7 +22,6 @@
 import FSEncoding
 import FSSQLCatalog
 import FSSQLTypes
-import FSSchema
 import FSTables
 
 /// The options of TRUNCATE, with the values of `pgoutput`'s flags.

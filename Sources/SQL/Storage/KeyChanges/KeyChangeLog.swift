@@ -4,7 +4,6 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLTypes
 import FSSchema
-import FSTables
 
 /// Records where rows go when their primary keys change (Docs/Decisions/0155).
 ///

@@ -1,6 +1,5 @@
 import FSEncoding
 import FSSQLTypes
-import FSTables
 
 /// The form in which a cell holds a `jsonb` value (Docs/Decisions/0183). The raw value is the cell's first byte.
 ///

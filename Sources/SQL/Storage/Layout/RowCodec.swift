@@ -1,8 +1,6 @@
 import FSEncoding
-import FSPrimitives
 import FSSQLTypes
 import FSTables
-import FSVectors
 
 /// Encodes the values in the rows of tables that were created through SQL. Docs/Internals/Formats-sql.md has the layout.
 ///

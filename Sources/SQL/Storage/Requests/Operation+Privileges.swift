@@ -1,7 +1,5 @@
 import FSAPI
-import FSSQLCatalog
 import FSSQLSyntax
-import FSSchema
 import FSTables
 
 extension Operation {

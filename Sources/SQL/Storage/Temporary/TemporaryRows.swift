@@ -1,4 +1,3 @@
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLTypes
 import FSSchema

@@ -1,6 +1,5 @@
 import FSAPI
 import FSSQLTypes
-import FSTables
 
 /// Waits for the transactions that are removing keys of a unique index, as ON CONFLICT DO NOTHING must. It waits for no transaction
 /// that has only locked a row or changed its other columns, and leaves the existing keys unlocked (Docs/Decisions/0165).

@@ -1,6 +1,5 @@
 import FSAPI
 import FSPGClient
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage

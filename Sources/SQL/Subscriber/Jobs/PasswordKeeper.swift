@@ -3,7 +3,6 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
-import FSTables
 
 /// What is wrong with a subscription's password, as one node sees it.
 package struct PasswordProblem: Sendable {

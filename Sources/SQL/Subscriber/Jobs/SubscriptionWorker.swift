@@ -1,5 +1,4 @@
 import FSPGClient
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage

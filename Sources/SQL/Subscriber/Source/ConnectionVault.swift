@@ -2,7 +2,6 @@ import FSPGClient
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
-import FSTables
 
 /// Encrypts secrets with keys that are kept outside the cluster's data. A `context` names a secret's owner, and is authenticated.
 package protocol SecretCipher: Sendable {

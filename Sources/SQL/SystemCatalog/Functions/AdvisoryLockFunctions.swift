@@ -1,4 +1,3 @@
-import FSAPI
 import FSSQLFunctions
 import FSSQLTypes
 import FSTables

@@ -1,6 +1,5 @@
 import FSSQLFunctions
 import FSSQLSession
-import FSSQLSyntax
 import FSSQLTypes
 
 // The functions of LISTEN and NOTIFY.

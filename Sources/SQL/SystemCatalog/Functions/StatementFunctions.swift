@@ -1,4 +1,3 @@
-import FSPrimitives
 import FSSQLFunctions
 import FSSQLSession
 import FSSQLTypes

@@ -2,7 +2,6 @@ import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLSession
-import FSSQLSyntax
 import FSSQLTypes
 
 /// The functions that describe partition trees.

@@ -1,6 +1,4 @@
 import FSSQLSession
-import FSSQLSyntax
-import FSSQLTypes
 
 extension SystemTable {
   static let cursorTables: [SystemTable] = [

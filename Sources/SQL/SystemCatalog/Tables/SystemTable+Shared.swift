@@ -1,6 +1,5 @@
 import FSSQLCatalog
 import FSSQLSession
-import FSSQLSyntax
 import FSSQLTypes
 
 // The system tables with the settings, comments and dependents of roles and databases.

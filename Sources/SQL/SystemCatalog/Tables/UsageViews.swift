@@ -3,7 +3,6 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
-import FSTables
 
 extension SystemTable {
   /// The statistics views. System tables are computed and not stored, so the views for `sys` are empty.

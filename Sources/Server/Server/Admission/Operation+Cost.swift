@@ -1,6 +1,5 @@
 import FSAPI
 import FSSchema
-import FSTables
 
 extension Operation {
   /// The assumed sizes of a row and of a key in a JSON body, which only the shard's leader parses.

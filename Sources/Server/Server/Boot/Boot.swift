@@ -2,7 +2,6 @@ import FSEncoding
 import FSJournal
 import FSNode
 import FSPrimitives
-import FSRaft
 import FSRing
 import FSStore
 import FSTransport

@@ -1,7 +1,5 @@
 import FSJournal
 import FSNode
-import FSPrimitives
-import FSRing
 import FSStore
 
 /// Divides `disk-limit` between the log and the page file.

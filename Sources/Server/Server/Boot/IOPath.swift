@@ -1,5 +1,4 @@
 import FSNode
-import FSPrimitives
 import FSRing
 import FSVolume
 import Logging

@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSPrimitives
 import FSRing
 import FSTransport
 import Logging

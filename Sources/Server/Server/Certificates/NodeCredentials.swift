@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSTransport
 
 /// This node's identity, as stated in its certificate.

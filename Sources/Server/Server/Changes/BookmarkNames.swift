@@ -1,5 +1,3 @@
-import FSAPI
-import FSEncoding
 import FSSchema
 import FSTransport
 

@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSPrimitives
 import FSSchema
 
 // The changes of SQL's tables as lines of JSON and as gRPC messages.

@@ -1,5 +1,4 @@
 import FSAPI
-import FSPrimitives
 import FSTables
 
 /// Routes for `/v1/leases`. `RouteDispatcher` fills in the owner, unless the request concerns the leases of all roles.

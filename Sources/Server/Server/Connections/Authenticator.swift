@@ -1,6 +1,5 @@
 import FSAPI
 import FSNode
-import FSPrimitives
 import FSSQLCatalog
 import FSTransport
 import Glibc

@@ -1,5 +1,3 @@
-import FSAPI
-import FSNode
 import FSPrimitives
 import FSRing
 import FSTransport

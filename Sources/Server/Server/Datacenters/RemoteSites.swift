@@ -1,6 +1,4 @@
-import FSAPI
 import FSNode
-import FSPrimitives
 import FSRing
 import Logging
 

@@ -1,7 +1,6 @@
 import FSAPI
 import FSEncoding
 import FSNode
-import FSTables
 import FSTransport
 
 /// Serves the requests about a link that do not come from an ordinary client: those with a link token, and those of the linked

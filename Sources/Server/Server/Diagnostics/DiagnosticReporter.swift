@@ -1,9 +1,7 @@
 import FSAPI
 import FSEncoding
 import FSNode
-import FSPrimitives
 import FSSchema
-import FSTables
 
 /// Produces the reports that other nodes and SQL's monitoring views request from this node.
 final class DiagnosticReporter {

@@ -1,5 +1,4 @@
 import FSAPI
-import FSNode
 import FSTransport
 
 /// Serves `/v1/diagnostics` with the reports of all lanes, and `/v1/profile` with the profiler of lane 0.

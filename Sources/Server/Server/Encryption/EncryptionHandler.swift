@@ -1,5 +1,4 @@
 import FSAPI
-import FSNode
 import FSPrimitives
 import FSTransport
 

@@ -1,4 +1,3 @@
-import FSAPI
 import FSSealing
 import FSTransport
 

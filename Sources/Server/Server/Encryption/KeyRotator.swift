@@ -1,11 +1,8 @@
 import FSAPI
 import FSNode
-import FSPrimitives
 import FSRing
-import FSSchema
 import FSSealing
 import FSStore
-import FSTables
 import Logging
 
 /// Rotates the data key of a running node, and destroys the old keys when the node has re-encrypted its data

@@ -4,7 +4,6 @@ import FSNode
 import FSPrimitives
 import FSRing
 import FSTables
-import FSTransport
 import FileStoreClient
 
 /// Sends the node's requests for a lease: to the standby with this node's certificate, and to the witness with its token.

@@ -1,6 +1,5 @@
 import FSNode
 import FSStore
-import FSVolume
 
 /// Measures the space that is left for a lane's data.
 struct DiskSpace {

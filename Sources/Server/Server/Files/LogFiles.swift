@@ -1,5 +1,4 @@
 import FSJournal
-import FSNode
 import FSPrimitives
 import FSRing
 import FSSealing

@@ -1,6 +1,5 @@
 import DequeModule
 import FSNode
-import FSPrimitives
 import FSRing
 import FSSealing
 import FSStore

@@ -1,5 +1,4 @@
 import FSJournal
-import FSPrimitives
 import FSRing
 import FSVolume
 import Glibc

@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSNode
 import FSPrimitives
 import FSTransport
 

@@ -1,8 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSNode
-import FSPrimitives
-import FSTables
 import FSTransport
 
 /// Writes gRPC responses: headers, messages, and the status in trailers. It shares the header blocks and the request IDs of the

@@ -1,5 +1,4 @@
 import FSAPI
-import FSNode
 
 /// The gRPC status codes that the server returns.
 enum CallStatus: UInt64 {

@@ -1,6 +1,5 @@
 import FSAPI
 import FSCZlib
-import FSNode
 import FSPrimitives
 
 /// Decompresses gRPC request messages (grpc/grpc, doc/compression.md). Responses are never compressed.

@@ -1,7 +1,6 @@
 import FSAPI
 import FSEncoding
 import FSNode
-import FSTables
 import FSTransport
 
 /// A compiled .proto file (google.protobuf.FileDescriptorProto) and the symbols that it defines. No file imports

@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSNode
 
 /// The fields of one protobuf message (protobuf.dev/programming-guides/encoding). Borrows its bytes. Nested messages
 /// are parsed on demand, so that input cannot control the recursion depth.

@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSNode
 
 /// Server reflection: grpc.reflection.v1 and v1alpha, which have the same messages.
 enum Reflection {

@@ -1,5 +1,4 @@
 import FSAPI
-import FSNode
 import FSPrimitives
 
 /// The value of `if-none-match` on a GET or HEAD: `*` or a list of entity tags (RFC 9110, sections 8.8.3 and 13.1.2).

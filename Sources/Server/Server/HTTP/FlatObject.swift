@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSNode
 
 /// A JSON object with string values, as used by administrative calls: `{"kind":"token","serial":"12"}`. Unknown and
 /// duplicate names are rejected. Not used for rows.

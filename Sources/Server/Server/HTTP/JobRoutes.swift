@@ -1,5 +1,4 @@
 import FSAPI
-import FSNode
 import FSPrimitives
 
 /// Routes for shard and node admin commands, and for the jobs that execute them.

@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSNode
 import FSTables
 
 /// Writes a problem as application/problem+json (RFC 9457).

@@ -4,7 +4,6 @@ import FSFindings
 import FSNode
 import FSPrimitives
 import FSSchema
-import FSTables
 
 // Query strings, decoded as application/x-www-form-urlencoded (Docs/Decisions/0037).
 

@@ -8,7 +8,6 @@
 
 import FSNode
 import FSPrimitives
-import FSRaft
 import FSRing
 import FSStore
 import Synchronization

@@ -2,7 +2,6 @@ import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
-import FSRing
 import FSTransport
 
 /// The incoming links from other nodes. They deliver payloads; only hellos and pongs are sent back.

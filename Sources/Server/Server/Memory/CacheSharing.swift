@@ -1,4 +1,3 @@
-import FSNode
 import FSPrimitives
 import FSRing
 import FSStore

@@ -1,8 +1,6 @@
 import FSJournal
 import FSNode
-import FSPrimitives
 import FSRing
-import FSStore
 import Logging
 
 /// Divides the setting `memory`, the budget of the whole process, and derives the limits of all queues and buffers.

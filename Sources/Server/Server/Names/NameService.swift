@@ -5,7 +5,6 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
-import FSSchema
 import FSTables
 import FSTransport
 

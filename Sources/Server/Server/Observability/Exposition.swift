@@ -1,5 +1,4 @@
 import FSNode
-import FSPrimitives
 
 /// Writes the Prometheus text format, version 0.0.4. Values are in base units, and names get the prefix `filestore_`.
 package struct Exposition: Sendable {

@@ -1,6 +1,4 @@
 import FSAPI
-import FSNode
-import FSSQLCatalog
 import FSSQLStorage
 import FSTransport
 

@@ -3,7 +3,6 @@ import FSNode
 import FSPrimitives
 import FSSQLCatalog
 import FSSchema
-import FSTables
 import FSTransport
 
 /// The state of one open watch.

@@ -1,6 +1,4 @@
 import FSAPI
-import FSEncoding
-import FSPrimitives
 import FSSQLCatalog
 import FSSchema
 import FSTables

@@ -3,7 +3,6 @@ import FSNode
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLStorage
-import FSTables
 
 /// The background work of access control and auditing.
 ///

@@ -1,9 +1,7 @@
 import FSAPI
 import FSNode
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLTypes
-import FSTables
 import FSTransport
 
 /// Passes the node's requests for tables of SQL to the workers, after finding out on whose behalf they run.

@@ -1,6 +1,5 @@
 import FSAPI
 import FSNode
-import FSTables
 
 /// The metrics of the cluster version, and of the versions that this binary supports.
 struct VersionMetrics {

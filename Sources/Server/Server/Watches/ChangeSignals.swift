@@ -1,6 +1,5 @@
 import FSNode
 import FSPrimitives
-import FSRaft
 import FSSchema
 import FSTables
 

@@ -2,7 +2,6 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSchema
-import FSTables
 import FSTransport
 
 /// Serves `GET /v1/watch` and the gRPC call `WatchKeys`. It connects `WatchHub` to the clients' streams, the node and the other lanes.

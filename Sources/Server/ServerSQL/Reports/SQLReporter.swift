@@ -5,7 +5,6 @@ import FSPrimitives
 import FSRing
 import FSSQLSession
 import FSSQLTypes
-import FSSchema
 import FSServer
 import FSTables
 import Logging

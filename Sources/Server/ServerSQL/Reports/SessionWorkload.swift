@@ -1,7 +1,6 @@
 import FSAPI
 import FSEncoding
 import FSNode
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes

@@ -1,5 +1,4 @@
 import FSPrimitives
-import FSSQLSession
 import FSSQLTypes
 import FSServer
 

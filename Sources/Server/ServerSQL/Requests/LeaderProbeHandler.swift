@@ -3,7 +3,6 @@ import FSNode
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
-import FSSchema
 import FSServer
 import FSTables
 import FSTransport

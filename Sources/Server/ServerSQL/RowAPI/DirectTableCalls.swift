@@ -1,7 +1,6 @@
 import DequeModule
 import FSAPI
 import FSNode
-import FSPrimitives
 import FSSQL
 import FSSQLCatalog
 import FSSQLTypes

@@ -1,5 +1,3 @@
-import FSPrimitives
-
 /// The bytes that a session's client has sent, and that the session has not read yet.
 struct SessionInput {
   private var bytes: [UInt8] = []

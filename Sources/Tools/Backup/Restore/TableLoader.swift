@@ -2,7 +2,6 @@ import FSAdmin
 import FSEncoding
 import FSSchema
 import FSSealing
-import FileStoreClient
 
 /// Selects the changes that a plan includes.
 struct ChangeFilter {

@@ -1,5 +1,4 @@
 import FSAdmin
-import FSTables
 import Glibc
 
 /// A list of column names. Names are compared byte by byte, as the server compares them, and not by Unicode equivalence.

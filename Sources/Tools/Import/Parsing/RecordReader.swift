@@ -1,5 +1,4 @@
 import FSAdmin
-import FSTables
 import Glibc
 
 /// Splits a stream into records.

@@ -1,7 +1,6 @@
 import FSAdmin
 import FSEncoding
 import FSSchema
-import FSTables
 
 /// Derives a table's columns from all records of a file, for `--create`.
 ///

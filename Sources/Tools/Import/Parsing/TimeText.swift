@@ -1,6 +1,5 @@
 import FSAdmin
 import FSSchema
-import FSTables
 
 /// A date and time as databases write them: `YYYY-MM-DD[( |T)HH:MM[:SS[.fraction]][ ][Z|UTC|±HH[:MM[:SS]]]]`.
 struct TimeText {

@@ -1,4 +1,3 @@
-import FSAdmin
 import FSPGClient
 
 /// Copies the rows into a scratch database as the subscription will, and compares the result.

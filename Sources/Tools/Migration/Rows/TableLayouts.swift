@@ -1,5 +1,4 @@
 import FSAdmin
-import FSPGClient
 
 /// The columns of a table that has rows of its own.
 struct TableLayout: Equatable {

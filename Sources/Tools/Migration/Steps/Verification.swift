@@ -1,5 +1,4 @@
 import FSAdmin
-import FSPGClient
 
 /// The step `verify`, which compares the rows of each table while the application runs. A cutover begins with it too.
 ///

@@ -1,6 +1,5 @@
 import ArgumentParser
 import FSAdmin
-import FileStoreClient
 
 /// `fscluster snapshots`: manages pinned snapshots, which keep a timestamp readable regardless of its age.
 struct Snapshots: ParsableCommand {

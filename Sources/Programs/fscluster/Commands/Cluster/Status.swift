@@ -2,7 +2,6 @@ import ArgumentParser
 import FSAdmin
 import FSEncoding
 import FSFindings
-import FSTables
 import FileStoreClient
 import Glibc
 

@@ -1,6 +1,5 @@
 import ArgumentParser
 import FSAdmin
-import FSImport
 import FileStoreClient
 
 /// `fscluster insert TABLE [ROW]`: inserts rows with generated keys.

@@ -2,7 +2,6 @@ import ArgumentParser
 import FSAdmin
 import FSPrimitives
 import FSTransport
-import FileStoreClient
 
 /// `fscluster certs`: shows and renews certificates, and rotates the CAs (Docs/Operating/Certificates.md).
 struct Certs: ParsableCommand {

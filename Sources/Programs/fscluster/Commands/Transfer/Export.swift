@@ -3,7 +3,6 @@ import FSAdmin
 import FSEncoding
 import FSImport
 import FSSchema
-import FSTables
 import FileStoreClient
 
 /// `fscluster export TABLE FILE|-`: writes all rows of a table to a file, in key order.

@@ -2,7 +2,6 @@ import FSAPI
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
-import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 import FSTables

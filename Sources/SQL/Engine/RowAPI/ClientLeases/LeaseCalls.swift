@@ -1,8 +1,6 @@
 import FSAPI
 import FSSQLCatalog
 import FSSQLSession
-import FSSchema
-import FSTables
 
 /// Serves the calls about leases that the node passes to a session: the deletion of an ended lease, and any call that arrives before
 /// the node knows the table of leases.

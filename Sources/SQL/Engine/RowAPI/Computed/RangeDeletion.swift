@@ -1,5 +1,4 @@
 import FSEncoding
-import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLSession
 import FSSQLStorage

@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner

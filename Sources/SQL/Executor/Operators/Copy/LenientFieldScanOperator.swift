@@ -1,8 +1,6 @@
 import FSSQLCatalog
-import FSSQLFunctions
 import FSSQLStorage
 import FSSQLTypes
-import FSVectors
 
 /// Takes the place of `FieldScanOperator` for COPY FROM with ON_ERROR or DEFAULT. It converts a row at a time.
 ///

@@ -1,7 +1,6 @@
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
-import FSVectors
 
 /// A hash join that returns its rows in the order of the left input, even if it spills.
 ///

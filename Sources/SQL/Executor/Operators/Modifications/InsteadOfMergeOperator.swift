@@ -1,6 +1,5 @@
 import FSSQLPlanner
 import FSSQLStorage
-import FSSQLSyntax
 import FSSQLTypes
 
 /// MERGE into a view. It passes each change to the INSTEAD OF triggers, and writes nothing itself.

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes

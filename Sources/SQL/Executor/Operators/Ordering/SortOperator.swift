@@ -1,7 +1,6 @@
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
-import FSVectors
 
 /// Reads its whole input into a `RowSorter`, and then copies the rows out of it in sorted order. Equal rows keep their order.
 final class SortOperator: UnaryOperator {

@@ -1,6 +1,5 @@
 import FSSQLPlanner
 import FSSQLStorage
-import FSSQLTypes
 
 /// Supplies the keys of a scan that has to read an index to know them. The scan reads each portion before it asks for the next.
 protocol KeySource: AnyObject {

@@ -1,11 +1,9 @@
 import FSEncoding
-import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
-import FSTables
 
 /// Supplies the keys of all rows by descending similarity of a column to a text, with nulls last.
 ///

@@ -1,5 +1,4 @@
 import FSSQLStorage
-import FSVectors
 
 /// Keeps the first row for each combination of values, by a `DuplicateFilter`. It returns rows as they arrive, until their values
 /// exceed `spillBytes`. The remaining rows follow at the end, in no particular order.

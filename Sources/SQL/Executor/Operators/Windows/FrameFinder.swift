@@ -1,4 +1,3 @@
-import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
 

@@ -1,7 +1,6 @@
 import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLStorage
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Computes the functions of a window for one row after the other. It reads their arguments from a `RowStore`, and serves one run.

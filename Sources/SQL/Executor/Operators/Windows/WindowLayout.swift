@@ -1,7 +1,6 @@
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
-import FSVectors
 
 /// Divides the sorted rows of a window into partitions, and these into groups of *peers*, which have the same sort values.
 ///

@@ -3,7 +3,6 @@ import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
-import FSTables
 
 /// Collects the index entries that a large UPDATE, DELETE or MERGE removes and adds, and writes them in key order (Docs/Decisions/0283).
 ///

@@ -1,5 +1,4 @@
 import FSSQLPlanner
-import FSSQLTypes
 
 /// `push_into_computed_column`: moves a condition below a projection, by replacing its columns with their values.
 ///

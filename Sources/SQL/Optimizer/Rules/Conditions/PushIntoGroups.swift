@@ -1,6 +1,5 @@
 import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// `push_into_groups`, `push_into_window` and `push_into_distinct`: move a condition on the keys below the operation.

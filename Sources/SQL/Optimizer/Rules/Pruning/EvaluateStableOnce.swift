@@ -1,4 +1,3 @@
-import FSSQLFunctions
 import FSSQLPlanner
 
 /// `evaluate_stable_once`: lets the executor share the result of a stable call without columns between rows.

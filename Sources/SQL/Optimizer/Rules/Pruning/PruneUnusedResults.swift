@@ -1,6 +1,4 @@
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// `prune_unused_results`: removes the aggregates, the window functions and the columns of UNION ALL that nothing uses.

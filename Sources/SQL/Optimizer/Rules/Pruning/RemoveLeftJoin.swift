@@ -1,7 +1,5 @@
 import FSSQLCatalog
-import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSyntax
 import FSSQLTypes
 
 /// `remove_left_join`: removes a left join whose right side is not used, and has at most one match for each row.
