@@ -18,11 +18,7 @@ package final class ClientTracker {
     census = ClientCensus(at: lane.now)
   }
 
-  package func measured(_ loads: [ClientLoad]) {
-    // Release 1.1 cannot decode a report that has them.
-    guard lane.catalog.clusterVersion >= .third else { return }
-    unreported = Array(loads.prefix(ClientLoad.countMax))
-  }
+  package func measured(_ loads: [ClientLoad]) { unreported = Array(loads.prefix(ClientLoad.countMax)) }
 
   func takeUnreported() -> [ClientLoad] { exchange(&unreported, with: []) }
 

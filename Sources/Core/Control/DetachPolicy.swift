@@ -49,9 +49,7 @@ package final class DetachPolicy {
       return nil
     }
     let table = largestTable(of: replica)
-    guard isDatabase, lane.settings.placement.databaseBytesMax == nil, lane.catalog.clusterVersion >= .third else {
-      return table
-    }
+    guard isDatabase, lane.settings.placement.databaseBytesMax == nil else { return table }
     guard let survey = replica.sizeSurvey, lane.now - survey.begunAt >= lane.settings.placement.oversizedFor else {
       return nil
     }
@@ -95,14 +93,7 @@ package final class DetachPolicy {
   var spaceBytes: UInt64 { spaceBudget.capacityBytes }
 
   /// The size of the rows at which an SQL database loses its largest table.
-  package var databaseBytesMax: UInt64 {
-    let placement = lane.settings.placement
-    guard lane.catalog.clusterVersion >= .third else {
-      return placement.databaseBytes(
-        laneBytes: spaceBytes, snapshotBytesPerSecond: lane.settings.limits.snapshotBytesPerSecond)
-    }
-    return placement.databaseBytes(smallestNodeBytes: smallestNodeBytes)
-  }
+  package var databaseBytesMax: UInt64 { lane.settings.placement.databaseBytes(smallestNodeBytes: smallestNodeBytes) }
 
   /// Any responsive node may have to take the shard. A node's space is the most that one of its lanes has reported.
   private var smallestNodeBytes: UInt64 {

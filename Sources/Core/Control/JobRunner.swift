@@ -396,8 +396,7 @@ package final class JobRunner {
         return cancelledStep("its table was dropped")
       }
       return cancelledStep(
-        "the shard's members changed, or its leader has no disk space for a copy of its old versions and records"
-          + (lane.catalog.clusterVersion >= .third ? "" : ", or it has over 128 MiB of idempotency records"))
+        "the shard's members changed, or its leader has no disk space for a copy of its old versions and records")
     }
     return span.isFrozen ? .read(from: []) : cancelledStep(reasonAgainstFreeze(of: job))
   }

@@ -166,12 +166,12 @@ package final class PlacementAdvisor {
       }
       // The rows can go only to replicas on the same nodes.
       if configuration == Configuration(voters: initialVoters.map(Member.init)),
-        canCopyRecords(of: replica)
+        !splitCopier.lacksSpace(toSplit: replica)
       {
         return request
       }
     case .tally(let start, let goal, let partBytes):
-      guard canCopyRecords(of: replica) else { break }
+      guard !splitCopier.lacksSpace(toSplit: replica) else { break }
       // The job asks for a full step, because only this lane knows whether it has active clients.
       let fullBytes = lane.settings.limits.tallyStepBytes
       let stepBytes = lane.budget.backgroundStep(of: fullBytes, costing: .entries(bytes: fullBytes))
@@ -183,12 +183,6 @@ package final class PlacementAdvisor {
     case .fence, .absorb: return request
     }
     return SplitMergeCommand(.fence, epoch: request.epoch)
-  }
-
-  /// Before cluster version 3, the followers may run release 1.1, which copies the records while it applies nothing else.
-  private func canCopyRecords(of replica: Replica) -> Bool {
-    (lane.catalog.clusterVersion >= .third || replica.machine.totals.idempotency.bytes <= 128 << 20)
-      && !splitCopier.lacksSpace(toSplit: replica)
   }
 
   /// The size of the largest shard that can be merged into its neighbour.
@@ -212,7 +206,6 @@ package final class PlacementAdvisor {
       let disk = DiskUse(shares: lanes.compactMap(\.report?.disk)) ?? peer?.disk
       var view = NodeView(member, state, labels: peer?.labels ?? lane.settings.labels, disk: disk)
       view.lanes = lanes.map { LaneView($0.member, isAvailable: $0.report?.isDegraded == false) }
-      view.sharesDisk = lane.catalog.clusterVersion >= .third
       return view
     }
   }

@@ -79,7 +79,7 @@ package final class ShardReporter {
     var own = NodeReport(
       labels: lane.settings.labels, isDegraded: leadership.isDegraded, disk: spaceBudget.diskUse, shards: shards)
     own.hasSpareCapacity = activity.utilization.hasSpareCapacity
-    if lane.catalog.clusterVersion >= .third { own.spaceBytes = detachPolicy.spaceBytes }
+    own.spaceBytes = detachPolicy.spaceBytes
     own.clientLoads = clients.takeUnreported()
     for peer in peerSet.peers { peerSet.send(.report(own), to: peer.node) }
     reported(own, by: lane.settings.me.node)
@@ -88,8 +88,7 @@ package final class ShardReporter {
   private func report(of replica: Replica) -> ShardReport {
     var report = replicaSet.report(of: replica)
     report.hasLongTransaction = lane.now < replica.place.longTransactionUntil
-    report.isLost =
-      replica.isPlaceholder && lane.catalog.clusterVersion >= .third && replicaSet.isUnrecoverable(replica)
+    report.isLost = replica.isPlaceholder && replicaSet.isUnrecoverable(replica)
     guard !replica.lacksState, let table = replica.machine.catalog.ownTable, table.description.autoSplits
     else { return report }
     let bytes = divisibleBytes(of: replica, atMost: report.bytes)

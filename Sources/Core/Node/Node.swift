@@ -132,7 +132,7 @@ package final class Node {
     lane = Lane(opened, boot: start.boot.number, now: now)
     replicaSet = ReplicaSet(lane: lane, replicas: opened.shards.replicas)
     pageLoader = PageLoader(lane: lane)
-    diskLoan = DiskLoan(lane: lane, finalized: start.peers.versions.finalized)
+    diskLoan = DiskLoan(lane: lane)
     spaceBudget = SpaceBudget(lane: lane, replicaSet: replicaSet, loan: diskLoan)
     activity = ShardActivity(lane: lane)
     peerSet = PeerSet(lane: lane, boot: start.boot)

@@ -237,7 +237,7 @@ package struct LaneScheduler {
   /// Returns the size of the largest shard that may exist twice on the node, beside the copies of running moves. The copy's pages
   /// may be half full. Copies of one percent of the disk are allowed even on a full node.
   private func copyBytesMax(on node: NodeView) -> UInt64 {
-    guard node.sharesDisk, let disk = node.disk else { return .max }
+    guard let disk = node.disk else { return .max }
     let arriving = shards.reduce(UInt64(0)) { $0 + ($1.arriving.contains(where: node.has) ? $1.bytes : 0) }
     let bytes = (UInt64(max(1, settings.diskShedsFrom - Int(disk.percent))) << disk.scale) / 2
     return bytes - min(bytes, arriving)

@@ -102,16 +102,6 @@ package struct PlacementSettings: Sendable {
   package func databaseBytes(smallestNodeBytes: UInt64) -> UInt64 {
     max(splitBytes, databaseBytesMax ?? smallestNodeBytes / 3)
   }
-
-  /// The same before cluster version 3, when a lane has a fixed part of its node's space, and a snapshot must be complete before
-  /// the log after it is discarded.
-  ///
-  /// The sender holds the pages that change meanwhile, so the shard may take an eighth of its lane's space. Its snapshot should
-  /// take at most ten minutes.
-  package func databaseBytes(laneBytes: UInt64, snapshotBytesPerSecond: UInt64) -> UInt64 {
-    let limit = min(databaseBytesMax ?? .max, 4 << 30)
-    return max(splitBytes, min(limit, laneBytes / 8, min(limit, snapshotBytesPerSecond) * 600))
-  }
 }
 
 /// The placement labels that a node reports.
@@ -197,8 +187,6 @@ package struct NodeView: Equatable, Sendable {
   package var disk: DiskUse?
   /// The node's lanes, starting with lane 0.
   package var lanes: [LaneView]
-  /// Whether the lanes borrow from one pool of disk space. Otherwise each has an equal part.
-  package var sharesDisk = false
 
   package init(_ member: Member, _ state: State = .up, labels: NodeLabels = NodeLabels(), disk: DiskUse? = nil) {
     (self.member, self.state, self.labels, self.disk) = (member, state, labels, disk)

@@ -66,7 +66,6 @@ private struct World {
     var world = World(lanes: [2, 2, 2], shards: 2)
     for i in world.shards.indices { world.shards[i].bytes = 30 << 20 }
     for i in world.nodes.indices {
-      world.nodes[i].sharesDisk = true
       world.nodes[i].disk = i < 2 ? DiskUse(percent: 60, scale: 20) : DiskUse(percent: 15, scale: 22)
     }
     world.converge()

@@ -32,8 +32,6 @@ package struct PooledSpace: Equatable, Sendable {
 /// Invariant: a loan never raises the sum of the lanes' holdings above `pages`.
 package struct DiskLedger: Sendable {
   package struct Request: Equatable, Sendable {
-    /// False for a lane that keeps its equal part, because it does not know yet that the cluster is at version 3.
-    package var isBorrowing: Bool
     /// What the lane holds in any case. Except at startup, this is at most what it holds already.
     package var kept: Int
     /// What the lane wants to hold. It repays anything above this.
@@ -43,9 +41,7 @@ package struct DiskLedger: Sendable {
     var committed = 0
     var unusedInFile = 0
 
-    package init(isBorrowing: Bool, kept: Int, wanted: Int) {
-      (self.isBorrowing, self.kept, self.wanted) = (isBorrowing, kept, wanted)
-    }
+    package init(kept: Int, wanted: Int) { (self.kept, self.wanted) = (kept, wanted) }
   }
 
   package struct Statement: Equatable, Sendable {
@@ -53,8 +49,6 @@ package struct DiskLedger: Sendable {
     package var held: Int
     /// What is left to borrow. Negative if the pool is overdrawn.
     package var free: Int
-    /// Whether any lane borrows, which shows that the cluster is at version 3.
-    var isLending: Bool
     /// Whether so little is left that the lanes should return the space that they can spare.
     package var isScarce: Bool
     var space: PooledSpace
@@ -93,20 +87,17 @@ package struct DiskLedger: Sendable {
 
   private func statement(held: Int) -> Statement {
     var space = PooledSpace(laneCount: accounts.count, pagesWithinLimit: pages)
-    var (free, started, borrowing) = (pages, 0, 0)
+    var free = pages
     for case let account? in accounts {
       free -= account.held
-      started += 1
-      if account.request.isBorrowing { borrowing += 1 }
       space.livePages += account.request.live
       space.pagesWithinLimit -= account.request.committed
       space.pagesWithinFiles += account.request.unusedInFile
     }
-    // A lane that has not started may have a large file. One that does not borrow yet is about to repay most of its part.
-    let isComplete = borrowing == accounts.count
-    if !isComplete { free = started == accounts.count ? max(0, free) : 0 }
-    return Statement(
-      held: held, free: free, isLending: borrowing > 0, isScarce: isComplete && free < pages / Self.scarceParts,
-      space: space)
+    // A lane that has not started may have a large file.
+    guard !accounts.contains(where: { $0 == nil }) else {
+      return Statement(held: held, free: 0, isScarce: false, space: space)
+    }
+    return Statement(held: held, free: free, isScarce: free < pages / Self.scarceParts, space: space)
   }
 }

@@ -1,7 +1,6 @@
 import FSAPI
 import FSPrimitives
 import FSStore
-import FSTables
 
 /// Borrows the space for a lane's page file from its node's pool, and repays what the lane no longer needs.
 ///
@@ -16,8 +15,6 @@ import FSTables
 /// whole node lacks space, and two lanes never count on the same page for their reserves or their unapplied commands. Only
 /// the worst case of a very large command is not held in full, as long as the pool has twice that.
 ///
-/// Before cluster version 3 the lane keeps its equal part. Release 1.1 would reject writes to a larger file.
-///
 /// Invariants:
 /// - The lane holds at least its minimum and its file, including a truncation that has not completed.
 /// - The file grows only into pages that the lane holds.
@@ -28,7 +25,8 @@ package final class DiskLoan {
   /// What the lane never repays: enough for its reserves, so that it can always delete and checkpoint.
   private let minimum: Int
 
-  private(set) var isBorrowing = false
+  /// False for the only lane of a node, which has no pool.
+  let isBorrowing: Bool
   /// When `review` is due. It needs no timer, because the lanes exchange heartbeats.
   private(set) var reviewAt: Instant
   /// As of the last request. Nil unless the lane borrows.
@@ -53,16 +51,15 @@ package final class DiskLoan {
   /// The most that is held for one command while the pool is ample. A load's estimates would otherwise empty the pool.
   private static let promisedMax = 8192
 
-  /// `finalized` is the cluster version that the data directory records.
-  package init(lane: Lane, finalized: ClusterVersion) {
+  package init(lane: Lane) {
     self.lane = lane
     store = lane.store
     pool = lane.settings.diskPool
     let (part, reserves) = (Int(store.limits.pagesMax), store.freeSpace.high)
     minimum = min(part, max(reserves + Int(store.limits.growPages), part / Self.minimumParts))
     reviewAt = pool == nil ? .never : .zero
-    guard pool != nil, max(finalized, lane.catalog.clusterVersion) >= .third else { return }
-    isBorrowing = true
+    isBorrowing = pool != nil
+    guard isBorrowing else { return }
     let held = UInt32(max(minimum, store.fileDemand.occupied))
     store.setQuota(FileQuota(pagesMax: held, cap: held))
   }
@@ -107,13 +104,6 @@ package final class DiskLoan {
   /// Reports the lane's use to the pool, and repays its surplus. `fileSystemPages` is the free space of the file system.
   func review(unapplied: Int, isLogApplied: Bool, fileSystemPages: Int) {
     reviewAt = lane.now + Self.reviewInterval
-    if !isBorrowing {
-      let part = max(held, store.fileDemand.occupied)
-      guard let statement = pool?.settle(DiskLedger.Request(isBorrowing: false, kept: part, wanted: part)),
-        statement.isLending || lane.catalog.clusterVersion >= .third
-      else { return }
-      isBorrowing = true
-    }
     promised = (recent: 0, older: isLogApplied ? promised.recent : max(promised.recent, promised.older))
     isFileSystemScarce = fileSystemPages < (pooledSpace?.livePages ?? 0) / DiskLedger.scarceParts
     settle(need: need(unapplied: unapplied))
@@ -140,7 +130,7 @@ package final class DiskLoan {
     let (demand, pages, reserves) = (store.fileDemand, store.statistics, store.freeSpace.high)
     let isAdequate = (need...need + 2 * demand.growthStep).contains(held)
     var request = DiskLedger.Request(
-      isBorrowing: true, kept: max(minimum, demand.occupied), wanted: isAdequate ? held : need + demand.growthStep)
+      kept: max(minimum, demand.occupied), wanted: isAdequate ? held : need + demand.growthStep)
     if !hasReserveForDeletes, store.knowsUsage {
       let free = store.freeSpace
       request.kept = max(request.kept, pages.livePages + free.lowest + free.high - free.low)

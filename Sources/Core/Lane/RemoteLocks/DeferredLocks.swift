@@ -46,7 +46,6 @@ final class DeferredLocks {
     guard transaction.buffer.count + rows.keys.count < min(Self.bufferedRowsMax, transaction.lockSpillThreshold) else {
       throw .tooManyLocks
     }
-    guard lane.catalog.clusterVersion >= .third else { throw .olderClusterVersion }
     guard let shard = shard(of: rows, transaction) else { throw .severalShards }
     guard transaction.hasGrant(in: shard) else { throw .noEarlierGrant }
     guard replicaSet.replica(shard)?.isLeader == false else { throw .notLedElsewhere }

@@ -33,7 +33,7 @@ enum LockRefusal: Error {
   // The rows
   case severalShards, rowIsWritten, rowIsLocked, keyMayBeTaken
   // The shard
-  case olderClusterVersion, noEarlierGrant, notLedElsewhere, lacksTableLock
+  case noEarlierGrant, notLedElsewhere, lacksTableLock
 }
 
 /// What `LockPath.refusal` needs to know about a transaction.

@@ -14,9 +14,6 @@ struct RangeCalls {
   let generation: UInt32?
   let deadline: Instant
 
-  /// Whether a request may have several ranges, and a response several results.
-  private var combinesReads: Bool { lane.catalog.clusterVersion >= .third }
-
   private func track(_ range: KeyRange) {
     transaction.reads.add(range, countMax: lane.settings.transactions.readSetMax)
   }
@@ -28,7 +25,7 @@ struct RangeCalls {
 
   /// Executes `SessionCall.scanRanges`. Adjacent ranges of one shard share a request. The responses after an incomplete one are dropped.
   func scan(_ ranges: [KeyRange], limit: Int, isTracked: Bool, then done: @escaping SessionCalls.Completion) {
-    let all = client.partition(ranges, countMax: combinesReads ? TransactionLimits.keysMax : 1) {
+    let all = client.partition(ranges, countMax: TransactionLimits.keysMax) {
       $0.lower
     } bytes: {
       $0.lower.count + $0.upper.count
@@ -81,7 +78,7 @@ struct RangeCalls {
   /// Executes `SessionCall.evaluate`.
   func evaluate(_ program: ScanProgram, on ranges: [KeyRange], limit: Int, then done: @escaping SessionCalls.Completion)
   {
-    let limit = min(limit, (combinesReads ? TransactionLimits.resultsMax : 1) * ScanResult.countMax)
+    let limit = min(limit, TransactionLimits.resultsMax * ScanResult.countMax)
     var parts = ranges.map { EvaluatedRange(ScanResult(), covered: $0, rest: []) }
     client.forEach(Array(ranges.indices)) { position, next in
       let request = transaction.request(.evaluate(ranges[position], program, limit: limit, at: snapshot))

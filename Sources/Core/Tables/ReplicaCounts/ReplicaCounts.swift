@@ -65,8 +65,6 @@ package struct ReplicaTargets: Sendable {
 
   package init(_ catalog: Catalog) {
     counts = ReplicaCounts(catalog)
-    // Release 1.1 may lead the system shard again, and would undo the difference.
-    guard catalog.clusterVersion >= .third else { return }
     var highest = max(counts.ofCluster, Int(TableDescription.defaultReplicas))
     for rule in counts.allRules where rule.subject.kind == .table {
       guard let table = catalog.table(named: rule.subject.name.text)?.description,

@@ -23,7 +23,6 @@ final class SimulatedDiskPool {
   var hasRefused = false
   private let laneCount: Int
   private let largeLanePages: Int
-  private var isLending = false
 
   /// Returns nil for a single lane.
   init?(laneCount: Int, _ traits: Traits) {
@@ -38,9 +37,8 @@ final class SimulatedDiskPool {
   func access(for lane: LaneID) -> (any DiskPool)? { lane.index < laneCount ? Access(self, lane: lane.index) : nil }
 
   private func settle(_ request: DiskLedger.Request, for lane: Int) -> DiskLedger.Statement {
-    if request.isBorrowing { isLending = true }
     let wanted = isExhausted ? ledger.pages : largeLanePages
-    _ = ledger.settle(DiskLedger.Request(isBorrowing: isLending, kept: largeLanePages, wanted: wanted), for: laneCount)
+    _ = ledger.settle(DiskLedger.Request(kept: largeLanePages, wanted: wanted), for: laneCount)
     let statement = ledger.settle(request, for: lane)
     if isExhausted, statement.held < request.wanted { hasRefused = true }
     return statement

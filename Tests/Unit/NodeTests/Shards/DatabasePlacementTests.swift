@@ -64,20 +64,11 @@ import Testing
     #expect(sharingTables == (leaves ? ["t"] : ["t", "u"]))
   }
 
-  @Test func beforeClusterVersion3TheSizeLimitFollowsTheLaneAndTheSnapshotRate() {
-    let settings = PlacementSettings()
-    #expect(settings.databaseBytes(laneBytes: 1 << 40, snapshotBytesPerSecond: 32 << 20) == 4 << 30)
-    #expect(settings.databaseBytes(laneBytes: 8 << 30, snapshotBytesPerSecond: 32 << 20) == 1 << 30)
-    #expect(settings.databaseBytes(laneBytes: 1 << 40, snapshotBytesPerSecond: 1 << 20) == 600 << 20)
-    #expect(settings.databaseBytes(laneBytes: 1 << 20, snapshotBytesPerSecond: 32 << 20) == settings.splitBytes)
-  }
-
-  @Test func aSettingReplacesTheLimitButCannotRaiseItBeforeClusterVersion3() {
+  @Test func aSettingReplacesTheLimit() {
     var settings = PlacementSettings()
     #expect(settings.databaseBytes(smallestNodeBytes: 300 << 30) == 100 << 30)
     settings.databaseBytesMax = 200 << 30
     #expect(settings.databaseBytes(smallestNodeBytes: 300 << 30) == 200 << 30)
-    #expect(settings.databaseBytes(laneBytes: 1 << 40, snapshotBytesPerSecond: 32 << 20) == 4 << 30)
   }
 }
 
@@ -144,13 +135,5 @@ import Testing
     #expect(try !isDetached(world, afterFilling: 0..<rows - 2))
     #expect(try !isDetached(world, afterFilling: rows - 2..<rows + 2), "a brief excess detaches nothing")
     #expect(try isDetached(world, afterFilling: 0..<0))
-  }
-
-  @Test func beforeClusterVersion3NoNodeReportsItsSpace() throws {
-    let world = try world()
-    world.harness.pass(.seconds(1))
-    let leader = world.harness.machines[0].node
-    #expect(leader.peerSet.peers.allSatisfy { $0.spaceBytes == nil })
-    #expect(leader.detachPolicy.databaseBytesMax == leader.detachPolicy.spaceBytes / 8)
   }
 }

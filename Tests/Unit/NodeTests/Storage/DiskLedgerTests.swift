@@ -9,7 +9,7 @@ import Testing
 /// The accounts of the disk space that a node's lanes share.
 @Suite struct DiskLedgerTests {
   private func request(keeping kept: Int, wanting wanted: Int) -> DiskLedger.Request {
-    DiskLedger.Request(isBorrowing: true, kept: kept, wanted: wanted)
+    DiskLedger.Request(kept: kept, wanted: wanted)
   }
 
   @Test func nothingIsLentBeforeEveryLaneHasReportedItsFile() {
@@ -28,16 +28,6 @@ import Testing
     #expect(ledger.settle(request(keeping: 100, wanting: 300), for: 1).held == 100)
     _ = ledger.settle(request(keeping: 800, wanting: 800), for: 0)
     #expect(ledger.settle(request(keeping: 100, wanting: 300), for: 1).held == 200)
-  }
-
-  /// A new lane starts with its equal part, and learns the cluster version from the ledger.
-  @Test func aLaneThatDoesNotBorrowYetCausesNoOverdraft() {
-    var ledger = DiskLedger(laneCount: 2, pages: 1000)
-    let equalPart = DiskLedger.Request(isBorrowing: false, kept: 500, wanted: 500)
-    #expect(!ledger.settle(equalPart, for: 1).isLending)
-    let statement = ledger.settle(request(keeping: 800, wanting: 850), for: 0)
-    #expect(statement.held == 800 && statement.free == 0 && !statement.isScarce)
-    #expect(ledger.settle(equalPart, for: 1).isLending)
   }
 
   @Test func theHoldingsNeverExceedTheLimit() {

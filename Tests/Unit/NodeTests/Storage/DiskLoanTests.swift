@@ -2,7 +2,6 @@ import FSPlacement
 import FSPrimitives
 import Testing
 
-import struct FSTables.ClusterVersion
 import struct FSTables.ShardRequest
 import enum FSTables.StateKey
 import struct FSTables.TransactionID
@@ -38,14 +37,14 @@ import struct FSTables.VersionRange
     var worlds: [Harness] = []
     private var nextKey = 0
 
-    init(_ count: Int, version: ClusterVersion = .third, retention: Nanoseconds = .zero) throws {
+    init(_ count: Int, retention: Nanoseconds = .zero) throws {
       ledger = Ledger(DiskLedger(laneCount: count, pages: count * Self.partPages))
       var limits = NodeLimits()
       (limits.compaction.interval, limits.compaction.pagesMin) = (.seconds(1), 32)
       for lane in 0..<count {
         var resources = Harness.Resources(logBytesMax: 64 << 20)
         resources.pagesMax = { _ in UInt32(Self.partPages) }
-        resources.versions = { _ in VersionRange(version...VersionRange.release.newest) }
+        resources.versions = { _ in .release }
         resources.diskPool = { [ledger] _ in Access(ledger, lane: lane) }
         worlds.append(try Harness(1, limits: limits, resources: resources, retention: retention))
       }
@@ -133,16 +132,6 @@ import struct FSTables.VersionRange
     try lanes.restart(limit: lanes.limit)
     try lanes.fill([1, 2, 3, 0])
     #expect(lanes.livePages(0) > 2 * Lanes.partPages)
-  }
-
-  @Test func aLaneKeepsItsEqualPartUntilVersion3() throws {
-    let lanes = try Lanes(3, version: .second)
-    try lanes.fill([0])
-    #expect(lanes.filePages[0] <= Lanes.partPages && lanes.node(0).pooledSpace == nil)
-    lanes.worlds[0].finalize()
-    lanes.pass(.seconds(2))
-    try lanes.fill([0])
-    #expect(lanes.livePages(0) > Lanes.partPages, "\(lanes.filePages)")
   }
 
   /// The dropped table is at the start of its file, and too small for the compactor to act unless space is contended.
