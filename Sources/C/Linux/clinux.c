@@ -168,23 +168,6 @@ int fs_exchange(const char *one, const char *other) {
   return renameat2(AT_FDCWD, one, AT_FDCWD, other, RENAME_EXCHANGE);
 }
 
-// The head of struct statx with the fields of Linux 6.1, which the C library's header may not have yet.
-#define FS_STATX_DIOALIGN 0x2000u
-int fs_direct_alignment(int fd, unsigned *memory, unsigned *offset) {
-  uint64_t buffer[32];  // struct statx is 256 bytes
-  memset(buffer, 0, sizeof buffer);
-  if (syscall(SYS_statx, fd, "", AT_EMPTY_PATH, FS_STATX_DIOALIGN, buffer) < 0) return -1;
-  const unsigned char *raw = (const unsigned char *)buffer;
-  uint32_t mask;
-  memcpy(&mask, raw, 4);
-  *memory = *offset = 0;
-  if (mask & FS_STATX_DIOALIGN) {
-    memcpy(memory, raw + 152, 4);
-    memcpy(offset, raw + 156, 4);
-  }
-  return 0;
-}
-
 int64_t fs_file_system_magic(const char *path) {
   struct statfs system;
   return statfs(path, &system) < 0 ? -1 : (int64_t)system.f_type;

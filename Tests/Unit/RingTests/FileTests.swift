@@ -7,8 +7,6 @@ import Testing
   @Test(arguments: [false, true]) func aDirectDurableWriteThroughTheRingIsReadBack(emulated: Bool) throws {
     let directory = try TemporaryDirectory()
     let file = try File(directory.path + "/log", [.write, .create, .exclusive, .direct, .durable])
-    let alignment = try file.directAlignment()
-    #expect(alignment.memory > 0 && 4096 % alignment.memory == 0 && 4096 % alignment.offset == 0)
     try file.preallocate(1 << 20)
     try file.zeroFill(from: 0, count: 1 << 20)
     #expect(try file.size() == 1 << 20)

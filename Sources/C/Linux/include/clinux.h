@@ -40,9 +40,6 @@ void fs_name_thread(const char *name);
 /// The logical sector size of a block device (BLKSSZGET), or -1 and errno.
 int fs_sector_size(int fd);
 
-/// Gets this file's O_DIRECT alignment, or 0 if the kernel does not report it; -1 and errno on failure.
-int fs_direct_alignment(int fd, unsigned *memory, unsigned *offset);
-
 /// Reserves disk space for the first `count` bytes without changing the file's size (fallocate): 0, or -1 and errno.
 int fs_reserve(int fd, uint64_t count);
 

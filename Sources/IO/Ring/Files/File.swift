@@ -127,13 +127,4 @@ package struct File: ~Copyable, Sendable {
   package func lock() throws(SystemError) {
     guard fs_lock_whole(descriptor) == 0 else { throw SystemError("lock", path) }
   }
-
-  /// Returns the buffer and offset alignment that O_DIRECT requires, in bytes. Defaults to 4096 if the kernel does not
-  /// report it.
-  package func directAlignment() throws(SystemError) -> (memory: Int, offset: Int) {
-    var memory: UInt32 = 0
-    var offset: UInt32 = 0
-    guard fs_direct_alignment(descriptor, &memory, &offset) == 0 else { throw SystemError("statx", path) }
-    return (memory: memory == 0 ? 4096 : Int(memory), offset: offset == 0 ? 4096 : Int(offset))
-  }
 }

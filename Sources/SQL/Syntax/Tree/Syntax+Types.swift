@@ -51,25 +51,6 @@ extension Syntax {
   }
 }
 
-extension Syntax.Expression {
-  /// Splits `x[1].f` into `x` and the steps after it.
-  package func splitIndirection() -> (base: Syntax.Expression, path: [Syntax.Indirection]) {
-    var base = self
-    var path: [Syntax.Indirection] = []
-    while true {
-      switch base.kind {
-      case .field(let inner, let name):
-        path.append(.field(name))
-        base = inner
-      case .subscripts(let inner, let subscripts):
-        path.append(.subscripts(subscripts))
-        base = inner
-      default: return (base, path.reversed())
-      }
-    }
-  }
-}
-
 extension Syntax.ObjectKind {
   package var isType: Bool { self == .type || self == .domain }
 }
