@@ -1,6 +1,5 @@
 import FSPlacement
 import FSPrimitives
-import FSTables
 
 /// Knows on which nodes the clients of each database are (Docs/Decisions/0199).
 ///

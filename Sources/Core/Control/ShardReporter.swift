@@ -1,7 +1,6 @@
 import FSEncoding
 import FSPlacement
 import FSPrimitives
-import FSRaft
 import FSSchema
 import FSStore
 import FSTables

@@ -1,6 +1,5 @@
 import FSPlacement
 import FSPrimitives
-import FSRaft
 import FSSchema
 import FSTables
 

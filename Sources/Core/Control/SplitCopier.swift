@@ -1,5 +1,4 @@
 import FSPrimitives
-import FSSchema
 import FSStore
 import FSTables
 

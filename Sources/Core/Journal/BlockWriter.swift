@@ -1,5 +1,4 @@
 import FSPrimitives
-import FSRaft
 
 /// Builds a block in a buffer: first the summaries, then the records, and finally the header and checksum.
 struct BlockWriter {

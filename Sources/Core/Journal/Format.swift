@@ -1,5 +1,4 @@
 import FSPrimitives
-import FSRaft
 
 // The layout of block and record headers. Docs/Internals/Formats-journal.md describes it with examples.
 //

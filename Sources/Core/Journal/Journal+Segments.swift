@@ -1,6 +1,5 @@
 import DequeModule
 import FSPrimitives
-import FSRaft
 
 // Space for the next block, preparation of the spare segment, and freeing of old segments.
 

@@ -1,5 +1,3 @@
-import FSPrimitives
-
 /// Synchronous read access to a journal's files, for recovery and inspection before the node runs.
 ///
 /// The driver syncs every segment file (fdatasync) before recovery. Data written by a killed process may still be in a

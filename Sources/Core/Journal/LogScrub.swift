@@ -1,5 +1,3 @@
-import FSPrimitives
-
 // Scrubbing rereads the blocks of all live segments from disk and verifies them as recovery does: checksum, location
 // and chain. A pass runs from the oldest segment to the durable end of the log at the time that the pass started.
 //

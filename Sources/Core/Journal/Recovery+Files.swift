@@ -1,5 +1,3 @@
-import FSPrimitives
-
 // Checks on the files themselves. A block can attest only to earlier blocks, so a truncated or missing file at the tail
 // would otherwise look like the end of the log.
 

@@ -1,5 +1,3 @@
-import FSPrimitives
-
 /// An intact block found outside the chain.
 struct Sighting: Equatable {
   let file: UInt32

@@ -1,4 +1,3 @@
-import FSPrimitives
 import FSRaft
 
 /// Gives every node an equal share of each family of colocation groups (Docs/Decisions/0209).

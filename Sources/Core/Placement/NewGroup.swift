@@ -1,4 +1,3 @@
-import FSPrimitives
 import FSRaft
 
 /// Chooses the nodes, the lanes and the leader of a new colocation group, so that balancing has nothing to move (Docs/Decisions/0209).

@@ -1,7 +1,5 @@
 // Checks of the invariants listed in Raft.swift.
 
-import FSPrimitives
-
 extension RaftGroup {
   /// Traps if an invariant does not hold. It is cheap enough to run on every step if `walkingLog` is false.
   package func checkInvariants(walkingLog: Bool = true) {

@@ -16,7 +16,6 @@
 // 4. The stack of a body that has trapped is never reused or freed, because other objects may point into it.
 
 import FSCFiber
-import FSPrimitives
 import FSRing
 
 /// A stackful coroutine.

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 
 // The row API describes a table of SQL with the closest of its own types. Such a description is used to translate requests, and
 // no row is stored with it.

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 
 /// Reads one column of many valid rows or keys. Unlike `RowView`, it has resolved the column's place, and refers to no table.
 package struct StoredColumn: Sendable {

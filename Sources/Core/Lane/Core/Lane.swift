@@ -1,6 +1,5 @@
 import FSJournal
 import FSPrimitives
-import FSRaft
 import FSSchema
 import FSStore
 import FSTables

@@ -1,5 +1,4 @@
 import FSPrimitives
-import FSRaft
 import FSSchema
 
 /// The promise of a shard's leader that some rows will not change until it has revoked the promise or has waited it out. The catalog's

@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSRaft
 
 /// Allocates strictly increasing timestamps for commands. They become the versions of rows.
 ///

@@ -1,7 +1,6 @@
 import FSAPI
 import FSPrimitives
 import FSRaft
-import FSSchema
 import FSStore
 import FSTables
 

@@ -1,4 +1,3 @@
-import FSAPI
 import FSStore
 
 /// Checks that a read which is retried after a page miss or a yield continues where it was (Docs/Decisions/0281).

@@ -1,4 +1,3 @@
-import FSAPI
 import FSPrimitives
 import FSStore
 import FSTables

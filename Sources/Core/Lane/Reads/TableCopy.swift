@@ -1,6 +1,5 @@
 import FSEncoding
 import FSPrimitives
-import FSSchema
 import FSTables
 
 /// All committed rows of one stored table, in key order and in one buffer.

@@ -1,6 +1,5 @@
 import FSEncoding
 import FSPrimitives
-import FSSchema
 import FSTables
 
 /// Reads the latest versions of a few rows from a follower's replica for a session, as a select by primary key does.

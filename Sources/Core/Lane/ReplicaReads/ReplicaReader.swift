@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSSchema
 import FSStore
 import FSTables
 

@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSSchema
 import FSTables
 
 /// A lookup that spans tables or shards, divided into parts that are routed on their own.

@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSRaft
 
 /// Ends the requests that will get no result: at their deadline, after a fault, and when the node closes.
 ///

@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSRaft
 
 /// Decides what becomes of pending requests when their leader changes or their link closes.
 ///

@@ -1,5 +1,4 @@
 import FSAPI
-import FSTables
 
 /// Executes consecutive calls of a session that only read rows at its snapshot. None depends on another, so their requests travel
 /// at the same time (Docs/Decisions/0206).

@@ -1,5 +1,4 @@
 import FSAPI
-import FSPrimitives
 import FSSchema
 import FSTables
 

@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSPrimitives
 import FSSchema
 import FSTables
 

@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSSchema
 import FSTables
 
 /// Executes one call of a session that concerns several ranges. Its requests to different shards travel at the same time

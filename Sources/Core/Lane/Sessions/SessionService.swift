@@ -1,5 +1,4 @@
 import FSAPI
-import FSPrimitives
 import FSTables
 
 /// Holds this node's SQL sessions.

@@ -1,4 +1,3 @@
-import FSPrimitives
 import FSSchema
 
 /// What the pools have to know about a role. It decides who gets capacity, and grants no right.

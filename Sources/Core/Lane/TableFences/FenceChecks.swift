@@ -1,6 +1,4 @@
 import FSAPI
-import FSPrimitives
-import FSSchema
 import FSTables
 
 // Decides whether a fence covers a call of the row API (Docs/Decisions/0173).

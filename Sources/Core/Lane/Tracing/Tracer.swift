@@ -1,7 +1,6 @@
 import FSAPI
 import FSPrimitives
 import FSRaft
-import FSSchema
 import FSTables
 
 /// Records the spans of traced requests (Docs/Decisions/0062).

@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSSchema
 import FSTables
 
 /// Passes the calls of the row API that need a session to the driver, and returns its replies, which are final. `CallPath` chooses them.

@@ -1,4 +1,3 @@
-import FSPrimitives
 import FSTables
 
 /// A transaction's ID as the key of a dictionary. Only its timestamp is hashed, which is unique and costs half as much.

@@ -1,6 +1,5 @@
 import FSEncoding
 import FSPrimitives
-import FSRaft
 import FSSchema
 import FSTables
 

@@ -24,7 +24,6 @@
 // 3. A lock that was lost fails the commit. Commands also check row versions, so no update is lost even if the check of
 //    a lock in memory is overtaken.
 
-import FSAPI
 import FSPrimitives
 import FSTables
 

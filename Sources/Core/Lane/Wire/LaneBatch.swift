@@ -1,6 +1,4 @@
-import FSAPI
 import FSPrimitives
-import FSRaft
 
 /// The messages of one turn for another lane of the same node. It replaces a payload, and is never encoded.
 ///

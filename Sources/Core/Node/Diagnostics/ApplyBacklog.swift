@@ -1,5 +1,4 @@
 import FSPrimitives
-import FSSchema
 import FSTables
 
 /// Describes a replica whose committed entries are waiting to be applied, at one instant.

@@ -1,6 +1,5 @@
 import DequeModule
 import FSAPI
-import FSJournal
 import FSPrimitives
 import FSRaft
 import FSSchema

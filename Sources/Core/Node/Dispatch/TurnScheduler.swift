@@ -1,10 +1,8 @@
 import DequeModule
 import FSAPI
-import FSJournal
 import FSPrimitives
 import FSRaft
 import FSSchema
-import FSStore
 import FSTables
 
 /// Fixes the order in which the components work in a turn, and knows when the next turn is needed.

@@ -1,4 +1,3 @@
-import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSTables

@@ -9,8 +9,6 @@
 // The birth epochs of the new tree alone would not be enough. An unchanged leaf inherits the range of a deleted
 // neighbour, and `moveRange` brings in old pages from another tree.
 
-import FSPrimitives
-
 extension Store {
   /// The leaves to read ahead after a miss, and the number of a parent's children among which they are sought.
   private static let differenceReadAhead = (leaves: 8, children: 128)

@@ -9,8 +9,6 @@
 // Each step pushes the next child of the top page or, if there is none left, frees that page. A tree therefore has at
 // most one record per level.
 
-import FSPrimitives
-
 enum DiscardedKey {
   static let mark: UInt8 = 0xFF
   /// A key after every possible stack position and before the highest shard id.

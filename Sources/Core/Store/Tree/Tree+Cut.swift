@@ -7,8 +7,6 @@
 //         /   |   |   \     ─►     |  \     /   \     /  \           ─►      |  |  |  |
 //                                 … left    discarded   right …             as before, without the range
 
-import FSPrimitives
-
 extension Store {
   /// Detaches and returns the keys at or after `key` from a non-empty tree. Both trees keep the original height, so
   /// inner pages with one child and an empty leaf may remain on either side. `left` and `right` receive the pages along

@@ -1,7 +1,5 @@
 // An edge of a tree: the first or the last page of each level. Rows are appended and trees are joined at an edge.
 
-import FSPrimitives
-
 enum TreeEdge {
   case first, last
 

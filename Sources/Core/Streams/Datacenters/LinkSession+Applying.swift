@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSRaft
 import FSSchema
 import FSTables
 

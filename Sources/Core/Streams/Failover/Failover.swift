@@ -25,7 +25,6 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
-import FSRaft
 import FSTables
 
 /// Starts the work that the link's record calls for, and serves the calls about the lease.

@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSRaft
 import FSTables
 
 /// A period in which this lane leads the system shard, and the link's record does not change. No continuation runs after its end.

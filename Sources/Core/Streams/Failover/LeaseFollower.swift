@@ -1,7 +1,6 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
-import FSTables
 
 /// Keeps copying the lease from the system shard's leader, on every lane of a primary with automatic failover.
 ///

@@ -1,7 +1,6 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
-import FSRaft
 import FSTables
 
 /// The standby's reply to `LeaseCall.renew`.

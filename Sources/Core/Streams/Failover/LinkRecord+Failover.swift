@@ -1,5 +1,4 @@
 import FSAPI
-import FSPrimitives
 import FSTables
 
 extension LinkRecord.Phase {

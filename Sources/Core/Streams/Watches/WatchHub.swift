@@ -19,7 +19,6 @@ import DequeModule
 import FSAPI
 import FSPrimitives
 import FSSchema
-import FSTables
 
 /// The limits of watches in one lane.
 package struct WatchLimits: Sendable {

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSSchema
 
 /// Identifies one operation of a batch in an error message.

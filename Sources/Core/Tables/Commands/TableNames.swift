@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSSchema
 
 // Finds the table named in a request body without parsing all of it, so that the request can be routed to the table's

@@ -1,4 +1,3 @@
-import FSPrimitives
 import FSSchema
 import FSStore
 

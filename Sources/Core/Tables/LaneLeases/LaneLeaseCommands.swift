@@ -1,6 +1,5 @@
 import FSEncoding
 import FSPrimitives
-import FSSchema
 import FSStore
 
 /// The system shard's commands about the leases of lanes, which they own.

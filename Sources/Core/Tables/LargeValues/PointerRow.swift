@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSSchema
 
 /// Refers to a value of SQL that is stored outside its row, in chunks (Docs/Decisions/0104).

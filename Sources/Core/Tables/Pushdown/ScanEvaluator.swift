@@ -1,5 +1,4 @@
 import FSPrimitives
-import FSSchema
 import FSStore
 
 /// Executes the scan programs that SQL pushes down to a shard, so that only their results leave it.

@@ -1,6 +1,5 @@
 import FSEncoding
 import FSPrimitives
-import FSSchema
 
 /// Asks a shard to store a part of a `SortedRun` as intents.
 ///

@@ -1,4 +1,3 @@
-import FSPrimitives
 import FSSchema
 
 /// The state of a sequence of SQL. It is stored in one row of its database's catalog.

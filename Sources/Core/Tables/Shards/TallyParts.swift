@@ -1,5 +1,4 @@
 import FSEncoding
-import FSSchema
 
 /// The totals of a range of rows, divided at keys at which a shard can be split (Docs/Decisions/0285).
 ///

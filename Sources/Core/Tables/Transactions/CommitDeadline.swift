@@ -1,4 +1,3 @@
-import FSEncoding
 import FSPrimitives
 import FSSchema
 

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSSchema
 
 // The binary form of a `LockRequest` (Docs/Internals/Formats-tables.md, "Transactions").

@@ -1,5 +1,3 @@
-import FSPrimitives
-import FSSchema
 import FSStore
 
 /// Finds the transactions that write the rows of one request.

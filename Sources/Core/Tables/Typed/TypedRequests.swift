@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSSchema
 
 // Row requests whose keys and rows are already encoded (Docs/Decisions/0050). The node that receives a request encodes it

@@ -1,5 +1,4 @@
 import FSCLinux
-import FSPrimitives
 import Glibc
 import Synchronization
 

@@ -1,6 +1,5 @@
 import FSCLinux
 import FSCURing
-import FSPrimitives
 import Glibc
 
 /// A thread pool for blocking disk I/O. Each thread takes a file operation, makes the system call and wakes the event

@@ -1,5 +1,3 @@
-import FSPrimitives
-
 /// An outgoing connection to another node: `filestore-peer/1` over mutual TLS or plaintext.
 package final class PeerConnection {
   package enum Event: Equatable, Sendable {

@@ -1,5 +1,4 @@
 import FSCOpenSSL
-import FSPrimitives
 
 /// An OpenSSL BIO that reads from the caller's bytes and appends to an output buffer. Both are borrowed for the
 /// duration of one OpenSSL call.

@@ -1,5 +1,3 @@
-import FSPrimitives
-
 /// The resource limits of one HTTP connection. HTTP/1.1 uses the limits on headers, bodies and output.
 package struct HTTPLimits: Sendable, Equatable {
   /// The maximum number of concurrent requests (SETTINGS_MAX_CONCURRENT_STREAMS).

@@ -1,4 +1,3 @@
-import FSPrimitives
 import Glibc
 
 // How the parser of each HTTP version stores a request in its slot. The limits of a request are enforced here.

@@ -1,5 +1,4 @@
 import FSCNghttp2
-import FSPrimitives
 import Glibc
 
 /// The state of a client's request and its response.

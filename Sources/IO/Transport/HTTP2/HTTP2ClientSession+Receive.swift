@@ -1,5 +1,4 @@
 import FSCNghttp2
-import FSPrimitives
 import Glibc
 
 nonisolated(unsafe) private let callbacks: OpaquePointer = makeCallbacks()

@@ -1,5 +1,4 @@
 import FSCNghttp2
-import FSPrimitives
 import Glibc
 
 /// The nghttp2 callback that supplies the next part of a response body.

@@ -1,5 +1,4 @@
 import FSCOpenSSL
-import FSPrimitives
 
 /// The certificates, keys and policy shared by many connections. Only TLS 1.3 is allowed. Early data is disabled, and
 /// so is session resumption, which would skip the check for a certificate that has since expired.

@@ -1,4 +1,3 @@
-import FSPrimitives
 import FSRing
 import Glibc
 

@@ -1,7 +1,6 @@
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSession
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Maintains the copies of a partitioned table's row triggers. Statement triggers have none.

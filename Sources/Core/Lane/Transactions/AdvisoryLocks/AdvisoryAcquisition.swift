@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSSchema
 import FSTables
 
 /// One call of `AdvisoryCall.acquire`.

@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSSchema
 import FSTables
 
 /// A session's claim on an advisory key, from its request until its release.

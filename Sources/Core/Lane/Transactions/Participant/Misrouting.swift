@@ -1,5 +1,3 @@
-import FSPrimitives
-import FSSchema
 import FSTables
 
 /// Decides what a shard's leader responds to a request for keys that the shard does not own. The node's catalog shows whether their

@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSSchema
 import FSTables
 
 /// Sends the runs of transactions to their shards, while their sessions continue (Docs/Decisions/0102).
