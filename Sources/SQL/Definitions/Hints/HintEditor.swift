@@ -181,7 +181,10 @@ struct HintEditor {
     for parent in table.foreignKeys.compactMap({ catalog.table($0.parent) }) {
       try checkReference(from: changed, to: parent)
     }
-    for (child, _) in catalog.references(to: table) { try checkReference(from: child, to: changed) }
+    // A foreign key to a partitioned table refers to each partition.
+    for (child, _) in ([table] + catalog.stored.ancestors(of: table)).flatMap(catalog.references(to:)) {
+      try checkReference(from: child, to: changed)
+    }
     // As in PostgreSQL 15, a partitioned table keeps the persistence with which it was created.
     guard !table.isPartitioned || editor.createsUnloggedTable else { return }
     table = changed

@@ -146,6 +146,15 @@ select relname, relpersistence from pg_class where relname like 'divided%' order
 > divided|p
 > divided_a_seq|p
 > divided_too|u
+-- A logged table cannot reference an unlogged partition either.
+create table referred (a int primary key) partition by list (a)
+> CREATE TABLE
+create table referred_rest partition of referred default
+> CREATE TABLE
+create table referring (a int references referred)
+> CREATE TABLE
+alter table referred_rest set unlogged
+> ERROR 42P16
 -- Sizes as text
 select pg_size_pretty(n), pg_size_pretty(-n::numeric) from unnest('{0,10239,10240,10485247,10485248,9223372036854775807}'::int8[]) n
 > 0 bytes|0 bytes
