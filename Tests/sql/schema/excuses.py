@@ -271,7 +271,7 @@ def invalid_foreign_key_in_a_row_that_is_written_twice(difference):
     for old, new in re.findall(r"rename column (\w+) to (\w+)", history[history.rindex(f"constraint {name[1]} foreign key"):]):
         if old in columns:
             columns.add(new)
-    assignments = difference.step.partition(" set ")[2].rsplit(" where ", 1)[0]
+    assignments = re.sub("'[^']*'", "", difference.step).partition(" set ")[2].rsplit(" where ", 1)[0]
     return columns.isdisjoint(re.findall(r"\w+", assignments))
 
 
@@ -296,6 +296,32 @@ def generated_name_of_a_copied_index(difference):
     is_copied = difference.history_has("rename column") and difference.history_has(r"partition by|like .*including (indexes|all)")
     is_rebuilt = difference.history_has("partition by") and difference.history_has(r"alter column \w+ type")
     return kind in "iI" and ours == theirs and (is_copied or is_rebuilt)
+
+
+@rule(Remedy.END)
+def generated_name_of_a_constraint(difference):
+    """PostgreSQL avoids the names of all constraints of the schema, and FileStore only those of the same table (Docs/SQL.md)."""
+    if difference.symptom() != "catalog of constraints, surplus object":
+        return False
+    identity, *properties = difference.ours[0]
+    is_numbered = any(re.fullmatch(re.escape(identity.rstrip("0123456789")) + r"\d+", row[0]) and list(row[1:]) == properties for row in difference.whole[1])
+    return is_numbered and re.search(r"_(check|fkey)\d*$", identity) and difference.history_has(" rename | set schema |like |partition of|inherits")
+
+
+@rule(Remedy.END)
+def adopted_index_with_another_order(difference):
+    """PostgreSQL adopts a partition's index that sorts in the other direction. FileStore builds another (Docs/SQL/Partitioning.md)."""
+    if difference.symptom() != "catalog of relations, surplus object" or difference.ours[0][1] not in "iI" or difference.ours[0][3] != "t":
+        return False
+    return difference.history_has(r"^create (unique )?index .*\b(desc|nulls first)\b") and difference.history_has("partition by")
+
+
+@rule(Remedy.END)
+def inherited_check_whose_column_the_parent_has_dropped(difference):
+    """If the child keeps the column and the check, PostgreSQL still counts the parent's check, which is gone."""
+    if difference.symptom() != "catalog of constraints, property 4" or not difference.ours[0][1].startswith("CHECK"):
+        return False
+    return int(difference.ours[0][4]) < int(difference.theirs[0][4]) and difference.history_has("drop column") and difference.history_has("inherit")
 
 
 @rule(Remedy.END)
