@@ -1,7 +1,7 @@
 import FSPrimitives
+import FSSQLSession
 import Testing
 
-@testable import FSSQLSession
 @testable import TestSQL
 
 @Suite struct NormalizerTests {
