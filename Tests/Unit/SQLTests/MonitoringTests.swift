@@ -101,20 +101,10 @@ import Testing
   }
 
   @Test func evictionKeepsFrequentStatements() {
-    var statistics = StatementStatistics()
-    func add(_ text: String) {
-      statistics.add(
-        StatementRecord(
-          summary: StatementSummary(normalized: Array(text.utf8)), database: "d", user: "u", processID: 1,
-          sample: StatementSample(
-            startedAt: 0, duration: .zero, counters: StatementCounters(), hasFailed: false, isResumed: false),
-          sqlState: nil))
-    }
-    for _ in 0..<50 { add("frequent") }
-    for number in 0..<2 * StatementStatistics.entriesMax { add("rare \(number)") }
-    let rows = statistics.rows.map { String(utf8: $0) }
-    #expect(rows.count <= StatementStatistics.entriesMax)
-    #expect(rows[0].contains("frequent") && rows[0].contains("\"calls\":50"))
+    node.run(Array(repeating: "select 1 as frequent", count: 50))
+    node.run((0..<2 * StatementStatistics.entriesMax).map { "select 1 as rare\($0)" })
+    #expect(statistics("calls", like: "select % as frequent") == ["50"])
+    #expect((1..<StatementStatistics.entriesMax).contains(statistics("calls", like: "select % as rare%").count))
   }
 
   @Test func aSessionCanLowerTheSlowThresholdButNotRaiseIt() {
