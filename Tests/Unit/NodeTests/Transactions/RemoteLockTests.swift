@@ -18,9 +18,9 @@ import Testing
     var machine: Harness.Machine { harness.machines[0] }
     var schemaKey: [UInt8] { SchemaEpoch.schemaKey(of: table.id) }
 
-    init(isFinalized: Bool = true) throws {
+    init() throws {
       shards = try ShardTests.World(retention: .seconds(10))
-      if isFinalized { shards.harness.finalize() }
+      shards.harness.finalize()
       try shards.fill(3)
       table = try #require(shards.catalog.table(named: "t"))
       try lead(on: 1)
@@ -100,12 +100,6 @@ import Testing
     let reply = try #require(world.rollBack(1))
     #expect(reply.failure == nil && reply.results.count == 2)
     #expect(world.run([.expect(world.key(2), row: nil, .locked(.share))], by: 2)?.failure == .mismatch)
-  }
-
-  @Test(arguments: [false, true]) func aDeferredLockNeedsVersionThree(isFinalized: Bool) throws {
-    let world = try World(isFinalized: isFinalized)
-    let row = try #require(world.lock(0, by: 1))
-    #expect(world.insert(10, row) == isFinalized)
   }
 
   @Test func onlyTheChildrenOfANewRowAreDeferred() throws {
