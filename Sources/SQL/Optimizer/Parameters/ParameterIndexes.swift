@@ -32,7 +32,12 @@ struct ParameterIndexes {
         conditions = conditions.map { isCandidate($0) ? $0.replacing { rule.matching($0, pattern) } : $0 }
       }
       for predicate in index.predicate where !predicate.isImplied(by: conditions) {
-        if conditions.contains(where: { rule.implies($0, predicate) }) { conditions.append(predicate) }
+        // The scan returns only the columns that the statement uses. One branch of an OR implies the rest.
+        let parts = [predicate] + (predicate.operation == .or ? predicate.arguments : [])
+        let implied = parts.first { part in
+          conditions.contains { part.freeColumns.isSubset(of: $0.freeColumns) && rule.implies($0, part) }
+        }
+        if let implied { conditions.append(implied) }
       }
     }
     return conditions

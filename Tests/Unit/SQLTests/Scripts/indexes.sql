@@ -164,3 +164,17 @@ alter table nesting alter a type bool using not a
 > ALTER TABLE
 select pg_get_indexdef('nesting_n'::regclass)
 > CREATE INDEX nesting_n ON script.nesting USING btree (n) WHERE (a AND ((n >= 1) AND (n <= 2)))
+
+-- A parameter implies one branch of a predicate, and another branch has a column that the statement does not use.
+create table branches (a int, note text)
+> CREATE TABLE
+create index on branches (a) where a > 1 or note is not null
+> CREATE INDEX
+insert into branches values (1, null), (5, null)
+> INSERT 0 2
+prepare remove_branch(int) as delete from branches where a = $1
+> PREPARE
+execute remove_branch(5)
+> DELETE 1
+execute remove_branch(1)
+> DELETE 1
