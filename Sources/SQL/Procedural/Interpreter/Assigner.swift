@@ -57,6 +57,10 @@ struct Assigner {
       try body.options(in: frame.nested.session.settings.current).report(
         finding, of: .strictMultiAssignment, frame.nested)
     }
+    // As in PostgreSQL, the domains of the fields are not checked if there is no row.
+    if targets[0].isRow, row == nil, !first.declared.type.isDomain, let own = first.shape {
+      return try frame.store(.record(Record(own.fields, own.nulls)), in: first)
+    }
     if targets[0].isRow { return try assign(TypedDatum(.record(Record(shape.fields, values)), .record), to: first) }
     for (position, target) in targets.enumerated() {
       let source = position < values.count ? TypedDatum(values[position], shape.fields[position].type) : nil

@@ -302,3 +302,10 @@ select * from notes order by t
 > 4
 do $$ begin commit; exception when division_by_zero then end $$
 > ERROR 2D000
+-- A query without rows leaves nulls even in a field whose domain allows none.
+create domain required_number as int not null
+> CREATE DOMAIN
+create table with_required (n required_number)
+> CREATE TABLE
+do $$ declare r with_required%rowtype; begin select * into r from with_required; for r in select * from with_required loop end loop; assert r.n is null; end $$
+> DO
