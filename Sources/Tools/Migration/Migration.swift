@@ -87,7 +87,8 @@ package struct Migration {
         let message = Pretty.printable(error.description)
         if isMisconfigured { throw .failed(message, next: "Check the server and its connection string.") }
         guard reconnects, error.isTransient, now - start < Self.outageSecondsMax else {
-          throw .failed(message, next: error.hint ?? "Remove the cause, and run this command again.")
+          let hint = error.hint.map { $0 + " " } ?? ""
+          throw .failed(message, next: hint + "Remove the cause, and run this command again.")
         }
         Console.note("Retrying: \(message)")
         sleep(1)

@@ -86,7 +86,9 @@ def copy_again(scenario, tables):
 @error(r"names only tables that are left out|the source is not being migrated|the source has new or changed tables|tables are copied\n"
        r"|the subscription is (missing|disabled)\n|`start` has not finished leaving out")
 def start_is_needed(scenario, command, match):
-    run_next(scenario, "start")
+    # After a return to PostgreSQL, this means that a killed `abort` has finished.
+    if not scenario.has_returned:
+        run_next(scenario, "start")
 
 
 @error(r"has already started|cutover has already (begun|happened)|has not moved to FileStore|has returned to PostgreSQL|an earlier cutover has moved"
@@ -143,6 +145,11 @@ def source_has_problems(scenario, command, match):
             query = f"select tgname from pg_trigger where tgrelid = '{name}'::regclass and tgenabled in ('A', 'R') and tgname ~ '^g'"
             for trigger in scenario.source.column(query):
                 scenario.schema.resolve(f"alter table {name} enable trigger {trigger}")
+        elif "would inherit a NOT NULL" in text:
+            query = f"select attname from pg_inherits join pg_attribute on attrelid = inhparent where inhrelid = '{name}'::regclass"
+            for column in scenario.source.column(f"{query} and attnotnull and attname in (select attname from pg_attribute where attrelid = inhrelid and not attnotnull)"):
+                scenario.source.require(f"delete from {name} where {column} is null")
+                scenario.schema.resolve(f"alter table {name} alter column {column} set not null")
         elif "[0A000]" in text and kind == "FK CONSTRAINT":
             scenario.schema.resolve("alter table {} drop constraint {}".format(*name.split()))
         elif "[0A000]" in text and kind == "TRIGGER":

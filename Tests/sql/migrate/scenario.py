@@ -325,6 +325,10 @@ class Scenario:
         """Returns the JSON text in which PostgreSQL has the state of the migration."""
         return "".join(self.source.column("select obj_description(oid, 'pg_namespace') from pg_namespace where nspname = 'filestore_migration'"))
 
+    @property
+    def has_returned(self):
+        return self.stage is Stage.RETURNED
+
     def record_phase(self):
         return json.loads(self._record() or "{}").get("phase")
 

@@ -45,6 +45,13 @@ final class Preflight {
     }
     try checkServer()
     try checkTables()
+    let nullableInheritors = """
+      SELECT inhrelid FROM pg_inherits JOIN pg_attribute p ON p.attrelid = inhparent AND p.attnotnull
+      JOIN pg_attribute a ON a.attrelid = inhrelid AND a.attname = p.attname AND NOT a.attnotnull
+      """
+    for table in try source.tableLabels(where: "c.oid IN (\(nullableInheritors))") {
+      problem(table, "Its copy would inherit a NOT NULL that it lacks. Add that to it, or drop it from the parent.")
+    }
     let dump = try SchemaDump(source, options)
     let version = source.majorVersion
     let results = version > 15 ? " Where versions give different results, FileStore gives those of 15." : ""

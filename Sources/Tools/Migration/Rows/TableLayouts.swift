@@ -34,11 +34,12 @@ struct TableLayouts: Equatable {
       SELECT attrelid FROM pg_attribute WHERE atttypid IN (SELECT oid FROM monetary))
     """
 
-  init(_ database: MigratedDatabase) throws {
+  /// `kind` is that of `pg_class.relkind`.
+  init(_ database: MigratedDatabase, kind: Character = "r") throws {
     let rows = try database.query(
       """
       SELECT t.nspname, t.relname, a.attname, format_type(a.atttypid, a.atttypmod), a.attgenerated IN ('s', 'v')
-      FROM (SELECT c.oid, n.nspname, c.relname FROM \(database.relations) AND c.relkind = 'r') t
+      FROM (SELECT c.oid, n.nspname, c.relname FROM \(database.relations) AND c.relkind = '\(kind)') t
       LEFT JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum > 0 AND NOT a.attisdropped
       """)
     for row in rows {
@@ -56,12 +57,14 @@ struct TableLayouts: Equatable {
     }
   }
 
-  /// Returns the layouts that both databases have, or throws.
+  /// Returns the layouts that both databases have, or throws. Partitioned tables must be equal too, even if they have no partitions.
   @discardableResult static func requireEqual(_ first: MigratedDatabase, _ second: MigratedDatabase) throws -> Self {
-    let one = try TableLayouts(first)
-    let other = try TableLayouts(second)
-    if one == other { return one }
-    let names = Set(one.tables.keys).union(other.tables.keys).filter { one.tables[$0] != other.tables[$0] }
+    let stored = try TableLayouts(first)
+    let pairs = try [(stored, TableLayouts(second)), (TableLayouts(first, kind: "p"), TableLayouts(second, kind: "p"))]
+    let names = pairs.flatMap { one, other in
+      Set(one.tables.keys).union(other.tables.keys).filter { one.tables[$0] != other.tables[$0] }
+    }
+    if names.isEmpty { return stored }
     throw CommandError.failed(
       "these tables are missing or have other columns in one database: "
         + Pretty.printable(names.sorted().joined(separator: ", ")),
