@@ -107,7 +107,7 @@ def order_of_a_denied_sequence_and_an_error_in_a_row(difference):
 @rule(Remedy.NONE)
 def order_of_a_read_only_transaction_and_another_error(difference):
     """The statement would fail for another reason even in a transaction that can write."""
-    is_invalid = all(state and state.startswith((*DEFINITION_ERRORS, "22", "25006")) for state in difference.states)
+    is_invalid = all(state and state.startswith((*DEFINITION_ERRORS, "22", "25001", "25006")) for state in difference.states)
     return "25006" in difference.states and is_invalid and difference.transaction_has("read only")
 
 
@@ -568,6 +568,8 @@ def lock_in_a_read_only_transaction(difference):
 @rule(Remedy.OMIT_STEP)
 def deferrable_key_without_triggers(difference):
     """PostgreSQL checks such a constraint with a trigger, which can be turned off (Docs/SQL.md)."""
+    if difference.states == (None, "42501"):
+        return re.search('"(PK|Unique)_ConstraintTrigger.* is a system trigger', difference.theirs.message) and difference.step_has("able trigger all")
     if difference.states[:1] not in (("23505",), ("23P01",)) or not difference.history_has("(unique|primary key|exclude) .*deferrable"):
         return False
     return difference.history_has("session_replication_role = replica|disable trigger all")
@@ -756,6 +758,15 @@ def old_row_under_a_root_with_another_identity(difference):
     # Only a value of the old row, which precedes 'N', may be missing.
     return all(own == other or own == "None" and "'N'" not in our[:place]
                for our, their in zip(ours, theirs) for place, (own, other) in enumerate(zip(our, their)))
+
+
+@rule(Remedy.NONE)
+def unchanged_key_under_a_root_with_another_identity(difference):
+    """An update has no old row unless it changes the root's replica identity, even if the partition's is FULL (Docs/SQL/Publications.md)."""
+    if difference.aspect != "slot" or not difference.history_has("publish_via_partition_root") or not difference.history_has("replica identity full"):
+        return False
+    unchanged = r"U: \('K', (\(.*\)), 'N', \1\)$"
+    return bool(difference.theirs) and sorted(difference.ours) == sorted(re.sub(unchanged, r"U: ('N', \1)", change) for change in difference.theirs)
 
 
 @rule(Remedy.NONE)

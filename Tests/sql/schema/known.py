@@ -37,6 +37,15 @@ def removal_needs_execute_on_an_index_function(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def empty_index_needs_no_execute(difference):
+    """FileStore checks the privilege when it calls a function, so an index that gets no row needs none. PostgreSQL checks it first."""
+    if difference.states != (None, "42501") or "permission denied for function im" not in difference.theirs.message:
+        return False
+    table = re.match(r"create (?:unique )?index .*?on (?:only )?(\S+)", difference.step)
+    return bool(table) and not difference.ask(f"select from {table[1]}")
+
+
+@rule(Remedy.OMIT_STEP)
 def two_columns_of_a_view_for_one_of_its_table(difference):
     """An INSERT that names both fails as if it had named one twice. PostgreSQL accepts it if one of them has only DEFAULT."""
     if difference.states[:1] != ("42701",) or not difference.step_has(r"insert into (\w+\.)?v\d"):
