@@ -398,6 +398,13 @@ def generated_value_in_a_trigger(difference):
 
 
 @rule(Remedy.END)
+def merge_inserts_for_each_lost_match(difference):
+    """A source row of MERGE that waits for several matches, which then cease to match, is inserted once for each. PostgreSQL does the same."""
+    inserted = difference.aspect == "statement applied twice" and re.match(r"(#\d+\.)\w{32}\n", difference.ours)
+    return bool(inserted) and re.search(rf"^waits: .* merge .* when matched .* then insert .*'{re.escape(inserted[1])}'", difference.ours, re.MULTILINE)
+
+
+@rule(Remedy.END)
 def copy_of_a_renamed_constraint_trigger(difference):
     """PostgreSQL names the constraint of a new partition's copy after the trigger, so SET CONSTRAINTS with the constraint's name misses it."""
     names = re.findall(r"set constraints (g\d+)", " ".join(difference.transaction))
