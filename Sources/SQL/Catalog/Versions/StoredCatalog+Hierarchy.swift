@@ -81,6 +81,16 @@ extension TableDescriptor {
     checks.first { $0.name == name && $0.isNoInherit != true }
   }
 
+  /// Marks a column or a check as the table's own, whichever parents have it too.
+  package mutating func adopt(_ part: InheritedPart) {
+    switch part {
+    case .column(let name):
+      for position in columns.indices where columns[position].name == name { columns[position].isOnlyInherited = nil }
+    case .check(let name):
+      for position in checks.indices where checks[position].name == name { checks[position].isOnlyInherited = nil }
+    }
+  }
+
   /// Marks the columns and checks that none of these parents has as the table's own.
   package mutating func adoptParts(missingFrom parents: [TableDescriptor]) {
     for (position, column) in columns.enumerated() where !parents.contains(where: { $0.hasColumn(column.name) }) {

@@ -33,6 +33,10 @@ struct Propagation {
     for inheritor in try editor.hierarchy.lockTables(below: oid) {
       try InheritanceEditor(editor).adoptOrphanedParts(of: inheritor.oid)
     }
+    // What ONLY leaves to a child becomes its own, even if another parent still has it.
+    for case .losing(let part) in scopes.map({ $0.reach }) where isOnly && table.has(part) {
+      for child in catalog.children(of: table) { try editor.updateTable(child.oid) { $0.adopt(part) } }
+    }
   }
 
   /// Returns the tables below the named one on which a change with this scope has to be repeated. It throws as `run` does.

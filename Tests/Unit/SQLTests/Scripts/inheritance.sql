@@ -412,6 +412,24 @@ select * from checks order by 1, 2
 > town|place_code_check|t|0|t
 > village|place_code_check|t|0|t
 
+-- What ONLY leaves to a child is its own, although a second parent still has it
+create table mother (a int constraint positive check (a > 0))
+> CREATE TABLE
+create table father (a int constraint positive check (a > 0))
+> CREATE TABLE
+create table daughter () inherits (mother, father)
+> CREATE TABLE
+alter table only mother drop constraint positive, drop a
+> ALTER TABLE
+alter table father drop constraint positive, drop a
+> ALTER TABLE
+select * from parts where owner = 'daughter'
+> daughter|a:0l
+select * from checks where owner = 'daughter'
+> daughter|positive|t|0|t
+drop table daughter, mother, father
+> DROP TABLE
+
 -- A diamond
 create table top (a int constraint odd check (a % 2 = 1))
 > CREATE TABLE
