@@ -154,6 +154,9 @@ def source_has_problems(scenario, command, match):
             scenario.schema.resolve("alter table {} drop constraint {}".format(*name.split()))
         elif "[0A000]" in text and kind == "TRIGGER":
             scenario.schema.resolve("drop trigger {1} on {0}".format(*name.split()))
+        elif "[42P13]" in text and kind == "FUNCTION" and scenario.source.run(f"select from {name}").state == "42P13":
+            # A new column of the table that it returns has made the function unusable in PostgreSQL too.
+            scenario.schema.resolve(f"drop function {name} cascade")
         elif not command.causes:
             raise Failure(f"unknown problem of a {kind}: " + re.sub(r'"[^"]*"|\d+', "_", text)[:100])
     return None

@@ -125,7 +125,7 @@ def order_of_rows_under_a_unique_key(difference):
     if set(difference.states) != {None, "23505"}:
         return False
     # An update that gives all of its rows the same constants has the same outcome in any order.
-    computed = r"\bupdate\b.* set .*(\w [-+*%] \w|\w\(|= \(|\b\w+ = (\w+\.)?([a-e]|id|key)\b.* where)"
+    computed = r"\bupdate\b.* set .*(\w [-+*%] \w|\w\(|= \(|= default|\b\w+ = (\w+\.)?([a-e]|id|key)\b.* where)"
     context = difference.ours.context + difference.theirs.context
     if re.search(r"\bupdate\b|SQL function", context, re.IGNORECASE):
         return bool(re.search(computed, context)) or difference.history_has(f"^create .*(function|procedure) .*{computed}|on update cascade")
@@ -474,8 +474,24 @@ def privileges_for_a_foreign_key_whose_column_changes(difference):
     if difference.states != (None, "42501") or not difference.step_has(r"^alter table .*alter column \w+ type") or difference.step_has("references"):
         return False
     denied = re.fullmatch(r"permission denied for (?:table|schema) (\w+)", difference.theirs.message)
-    is_other_object = bool(denied) and not difference.step_has(rf"\b{denied[1]}\b") and not difference.theirs.context.strip()
-    return is_other_object and difference.history_has(r"\breferences [\w.]*t\d")
+    if not denied or difference.theirs.context.strip():
+        return False
+    is_altered_table = difference.step_has(rf"\b{denied[1]}\b")
+    return difference.history_has(rf"\breferences (\w+\.)?{denied[1]}\b" if is_altered_table else r"\breferences [\w.]*t\d")
+
+
+@rule(Remedy.OMIT_STEP)
+def privileges_for_the_partitions_of_a_cascade(difference):
+    """TRUNCATE needs the privilege on a partitioned table and not on its partitions, also if a cascade reaches that table (Docs/SQL.md)."""
+    if difference.states != (None, "42501") or not difference.step_has("^truncate .*cascade"):
+        return False
+    denied = re.fullmatch(r"permission denied for table (\w+)", difference.theirs.message)
+    if not denied or difference.step_has(rf"\b{denied[1]}\b"):
+        return False
+    # A key that the partition has declared itself does need the privilege.
+    history = "\n".join(difference.history)
+    is_partition = re.search(rf"table (\w+\.)?{denied[1]} partition of|attach partition (\w+\.)?{denied[1]}\b", history)
+    return bool(is_partition) and not re.search(rf"table (only )?(\w+\.)?{denied[1]} .*references", history)
 
 
 @rule(Remedy.OMIT_STEP)
