@@ -391,13 +391,4 @@ struct FormingBlock {
       ends.append(RequestEnd(shard: shard, id: id))
     }
   }
-
-  init(sequence: UInt64, file: UInt32, use: UInt64, offset: UInt64, buffer: Int, writer: BlockWriter) {
-    self.sequence = sequence
-    self.file = file
-    self.use = use
-    self.offset = offset
-    self.buffer = buffer
-    self.writer = writer
-  }
 }

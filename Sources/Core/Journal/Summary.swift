@@ -29,8 +29,6 @@ package struct GroupSummary: Equatable, Sendable {
   /// Whether some of the entries were copied forward to free an older segment.
   package var isCarried = false
 
-  init(shard: ShardID) { self.shard = shard }
-
   mutating func note(index: LogIndex, term: Term) {
     if first == .zero || index <= first {
       first = index

@@ -34,7 +34,7 @@ import FSPrimitives
 /// is *pending free*: one of the two superblocks may still reference it. Each checkpoint has a bitmap of its pages.
 /// After a restart, the difference between the two superblocks' bitmaps gives the pages that only the older one needs.
 ///
-/// **Two passes.** Pass one (`prepareWrite`, `prepareDelete`, `prepareAppend`, `prepareRead`, `prepareShard`, …) pins
+/// **Two passes.** Pass one (`prepareWrite`, `prepareDelete`, `prepareAppend`, `prepareShard`, …) pins
 /// the pages that an operation will touch and reserves frames and page ids. It may throw and be retried. Pins survive a
 /// retry, so a long batch makes progress. Pass two (`put`, `delete`, `append`, `setMetadata`, …) cannot fail, and
 /// `endWrite` unpins. Operations in one batch may split and merge each other's pages. That is safe because every page

@@ -8,7 +8,6 @@ import Testing
     let directory = try TemporaryDirectory()
     let file = try File(directory.path + "/log", [.write, .create, .exclusive, .direct, .durable])
     try file.preallocate(1 << 20)
-    try file.zeroFill(from: 0, count: 1 << 20)
     #expect(try file.size() == 1 << 20)
 
     let ring = try Ring(entries: 8, emulated: emulated)

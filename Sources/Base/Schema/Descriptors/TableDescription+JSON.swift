@@ -196,8 +196,6 @@ private struct ColumnParser {
   var nullable = false
   var defaultText: JSONValue = .null
 
-  init(position: Int) { self.position = position }
-
   mutating func parse(_ element: JSONValue) throws(Rejection) -> Column {
     guard case .object(let members) = element else {
       throw invalid("is not an object: write it as {\"name\":…,\"type\":…}.")

@@ -64,8 +64,6 @@ private struct RFC3339Parser {
   let text: UnsafeRawBufferPointer
   var offset = 0
 
-  init(text: UnsafeRawBufferPointer) { self.text = text }
-
   mutating func parse() throws(Mismatch) -> DateTime {
     let day = try takeDate()
     guard take("T") || take("t") else { throw .notTimestamp }

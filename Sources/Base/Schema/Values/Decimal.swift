@@ -97,8 +97,6 @@ private struct DecimalParser {
   var zerosHeld = 0
   var digitsSeen = 0
 
-  init(text: UnsafeRawBufferPointer) { self.text = text }
-
   mutating func parse() throws(Mismatch) -> Decimal {
     let negative = take("-")
     if !negative { _ = take("+") }

@@ -30,8 +30,6 @@ package struct Peer {
   /// Whether a payload was sent to the peer since the last heartbeat round.
   var hasSentInInterval: Bool { sent != sentBefore }
 
-  init(node: NodeID) { self.node = node }
-
   mutating func takePayloads(
     of me: Incarnation, at mark: DirectoryMark, in generation: Generation, _ use: ([UInt8]) -> Void
   ) {

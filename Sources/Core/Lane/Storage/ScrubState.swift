@@ -39,11 +39,6 @@ struct ScrubPace: Equatable {
   var issuedAt = Instant.zero
   var issuedBytes: UInt64 = 0
 
-  init(begunAt: Instant, time: Nanoseconds) {
-    self.begunAt = begunAt
-    self.time = time
-  }
-
   /// Returns when the next read is due. The rest of the `total` bytes is spread evenly over the remaining time, at no
   /// more than `rate` bytes per second.
   func due(of total: UInt64, rate: UInt64) -> Instant {

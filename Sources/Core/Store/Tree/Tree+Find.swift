@@ -11,7 +11,7 @@ package enum BoundedValue {
 
 extension Store {
   /// Returns the value of `key`, or nil. The bytes are valid until the next call that may change or load pages, or that
-  /// reads another overflow value. After `prepareRead` of the key, this cannot miss until `endWrite`.
+  /// reads another overflow value.
   package func get(
     _ shard: ShardID, _ key: UnsafeRawBufferPointer
   ) throws(PageMissing) -> UnsafeRawBufferPointer? {
@@ -62,13 +62,6 @@ extension Store {
   @inline(__always) func prefetchSlots(of page: PageID) {
     let index = Int(page.rawValue)
     if index < tableCount, let frame = table[index].frame { Page(frame).prefetchSlots() }
-  }
-
-  /// Performs `get` in pass two, for a key that was prepared with `prepareRead` or written in this batch.
-  package func getPrepared(_ shard: ShardID, _ key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
-    do throws(PageMissing) {
-      return try get(shard, key)
-    } catch { preconditionFailure("pass two reads only what pass one has prepared") }
   }
 
   /// Returns a key that divides the rows before `end` roughly in half, estimated from a single root-to-leaf path.

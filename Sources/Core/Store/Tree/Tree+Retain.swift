@@ -13,7 +13,7 @@ extension Store {
     retainingOldAs retainedKey: UnsafeRawBufferPointer
   ) {
     precondition(value.count <= StoreLimits.valueCountMax, "a value is within its limit")
-    let tree = changed(shard)
+    let tree = beginChange(of: shard)
     let (leaf, index, old) = saveRecord(tree, key)
     if !replaceInPlace(tree, leaf, index, value) {
       let before = leaf.usedCount
@@ -28,14 +28,14 @@ extension Store {
   package func delete(
     _ shard: ShardID, _ key: UnsafeRawBufferPointer, retainingOldAs retainedKey: UnsafeRawBufferPointer
   ) {
-    let tree = changed(shard)
+    let tree = beginChange(of: shard)
     let (leaf, index, old) = saveRecord(tree, key)
     takeOutRecord(tree, leaf, index)
     rebalance(tree, key)
     retainOld(tree, old, as: retainedKey)
   }
 
-  private func changed(_ shard: ShardID) -> UnsafeMutablePointer<Tree> {
+  func beginChange(of shard: ShardID) -> UnsafeMutablePointer<Tree> {
     let state = preparedShard(shard)
     touch(state)
     changeCount &+= 1

@@ -124,10 +124,7 @@ extension Store {
   /// Appends the rows after the shard's last row. Requires `prepareAppend` with the same rows.
   package func append(_ shard: ShardID, _ rows: UnsafeBufferPointer<AppendRow>) {
     guard !rows.isEmpty else { return }
-    let state = preparedShard(shard)
-    touch(state)
-    changeCount &+= 1
-    let tree = state.pointee.tree
+    let tree = beginChange(of: shard)
     if tree.pointee.height == 0 { createRoot(tree) }
     descend(tree, along: .last)
     checkAscending(path[0].page, rows[0].key)

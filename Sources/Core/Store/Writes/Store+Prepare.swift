@@ -88,18 +88,6 @@ extension Store {
     retainedRound = round
   }
 
-  /// Prepares a `get` of `key`. Its leaf and overflow pages stay in memory until `endWrite`.
-  package func prepareRead(_ shard: ShardID, _ key: UnsafeRawBufferPointer) throws(PrepareFailure) {
-    isBatchOpen = true
-    try missing { () throws(PageMissing) in
-      guard let state = try find(shard) else { preconditionFailure("rows are read from shards that exist") }
-      let tree = state.pointee.tree
-      try pinPath(tree, key, forDelete: false)
-      try pinValue(tree)
-    }
-    try reserve(0, keepsFree: 0)
-  }
-
   /// Prepares `createShard`, `dropShard` or `setMetadata`.
   package func prepareShard(_ shard: ShardID) throws(PrepareFailure) {
     isBatchOpen = true
@@ -214,15 +202,6 @@ extension Store {
     guard parent.count > 1 else { return }
     let neighbour = slot + 1 < parent.count ? slot + 1 : slot - 1
     pin(try access(parent.child(neighbour), .tree, level: level))
-  }
-
-  /// Pins the overflow pages of the key whose path was pinned last.
-  private func pinValue(_ tree: UnsafeMutablePointer<Tree>) throws(PageMissing) {
-    guard tree.pointee.height > 0 else { return }
-    let (page, walk) = (path[0].page, state.pointee.walk)
-    guard walk.isFound, page.isOverflow(walk.index) else { return }
-    let list = OverflowList(checked: UnsafeRawBufferPointer(page.stored(walk.index)))
-    for i in 0..<list.pageCount { pin(try access(list.pointer(i), .overflow, level: 0)) }
   }
 
   @inline(never) private func admit(needingAtMost worstCase: Int, _ forCheckpoint: Bool) -> Bool {

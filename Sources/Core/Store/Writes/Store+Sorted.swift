@@ -135,7 +135,7 @@ extension Store {
 extension Store {
   /// Inserts entries whose keys do not exist. Requires `prepareInsertSorted`. The bytes must not point into the store.
   package func insertSorted(_ shard: ShardID, _ entries: [SortedEntry], in bytes: UnsafeRawBufferPointer) {
-    let tree = beginSorted(shard)
+    let tree = beginChange(of: shard)
     var next = 0
     while next < entries.count {
       if tree.pointee.height == 0 { createRoot(tree) }
@@ -183,7 +183,7 @@ extension Store {
 
   /// Deletes keys that exist. Requires `prepareDeleteSorted`.
   package func deleteSorted(_ shard: ShardID, _ entries: [SortedEntry], in bytes: UnsafeRawBufferPointer) {
-    let tree = beginSorted(shard)
+    let tree = beginChange(of: shard)
     var next = 0
     while next < entries.count {
       let first = entries[next].key(in: bytes)
@@ -199,12 +199,5 @@ extension Store {
       }
       rebalance(tree, first)
     }
-  }
-
-  private func beginSorted(_ shard: ShardID) -> UnsafeMutablePointer<Tree> {
-    let state = preparedShard(shard)
-    touch(state)
-    changeCount &+= 1
-    return state.pointee.tree
   }
 }

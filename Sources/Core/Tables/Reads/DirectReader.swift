@@ -8,12 +8,6 @@ package struct BorrowedRange {
   package let upper: UnsafeRawBufferPointer
   package let isDescending: Bool
 
-  package init(lower: UnsafeRawBufferPointer, upper: UnsafeRawBufferPointer, isDescending: Bool) {
-    self.lower = lower
-    self.upper = upper
-    self.isDescending = isDescending
-  }
-
   package var copy: KeyRange { KeyRange(lower: Array(lower), upper: Array(upper), isDescending: isDescending) }
 }
 

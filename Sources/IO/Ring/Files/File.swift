@@ -81,18 +81,6 @@ package struct File: ~Copyable, Sendable {
     guard ftruncate(descriptor, off_t(size)) == 0 else { throw SystemError("ftruncate", path) }
   }
 
-  /// Writes zeros over a range so that later writes change no metadata (the first write to a preallocated extent
-  /// converts it). Offset and count must be multiples of 4096.
-  package func zeroFill(from offset: UInt64, count: UInt64) throws(SystemError) {
-    let chunk = AlignedBuffer(count: 1 << 20)
-    var done: UInt64 = 0
-    while done < count {
-      let part = Int(min(count - done, UInt64(chunk.bytes.count)))
-      try write(UnsafeRawBufferPointer(rebasing: chunk.readOnly[..<part]), at: offset + done)
-      done += UInt64(part)
-    }
-  }
-
   /// Fills the buffer from `offset` and returns the number of bytes read, which is short only at the end of the file.
   package func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(SystemError) -> Int {
     var done = 0

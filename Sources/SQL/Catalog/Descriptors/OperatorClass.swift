@@ -10,14 +10,6 @@ package struct OperatorClass {
   /// Nil for any array.
   package let type: SQLType?
 
-  package init(oid: OID, name: String, method: IndexMethod, isDefault: Bool, type: SQLType?) {
-    self.oid = oid
-    self.name = name
-    self.method = method
-    self.isDefault = isDefault
-    self.type = type
-  }
-
   private static let special: [OperatorClass] = [
     (4217, "text_pattern_ops", .btree, false, .text), (4218, "varchar_pattern_ops", .btree, false, .text),
     (4219, "bpchar_pattern_ops", .btree, false, .bpchar), (3126, "text_ops", .btree, true, .text),

@@ -38,11 +38,6 @@ struct CheckCursor: Codable {
   var allWork = 0.0
   var finishedWork = 0.0
 
-  init(snapshot: UInt64, scope: CheckScope) {
-    self.snapshot = snapshot
-    self.scope = scope
-  }
-
   /// The totals, with the rows of the unfinished table.
   var currentTotals: CheckTotals {
     var current = totals

@@ -35,11 +35,6 @@ struct Estimator {
   /// The guess for a function or a query whose rows are unknown.
   private static let resultRows = 100.0
 
-  init(literals: LiteralTracker?, rules: RuleLog) {
-    self.literals = literals
-    self.rules = rules
-  }
-
   /// Learns where the columns of a node come from. Its inputs must have been added.
   mutating func add(_ plan: Plan) { sources.add(plan) }
 

@@ -20,13 +20,6 @@ package struct PoolUsage: Equatable, Sendable {
   /// What the role holds in all databases.
   package let role: Int
 
-  package init(limit: Int, total: Int, database: Int, role: Int) {
-    self.limit = limit
-    self.total = total
-    self.database = database
-    self.role = role
-  }
-
   package var databaseShare: Int { max(0, limit - total + database) / 16 * 15 }
   package var roleShare: Int { max(0, databaseShare - database + role) / 6 * 5 }
 
