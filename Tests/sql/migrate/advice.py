@@ -154,12 +154,19 @@ def source_has_problems(scenario, command, match):
             scenario.schema.resolve("alter table {} drop constraint {}".format(*name.split()))
         elif "[0A000]" in text and kind == "TRIGGER":
             scenario.schema.resolve("drop trigger {1} on {0}".format(*name.split()))
-        elif "[42P13]" in text and kind == "FUNCTION" and scenario.source.run(f"select from {name}").state == "42P13":
-            # A new column of the table that it returns has made the function unusable in PostgreSQL too.
+        elif kind == "FUNCTION" and f"[{error_of_a_call(scenario.source, name)}]" in text:
             scenario.schema.resolve(f"drop function {name} cascade")
         elif not command.causes:
             raise Failure(f"unknown problem of a {kind}: " + re.sub(r'"[^"]*"|\d+', "_", text)[:100])
     return None
+
+
+def error_of_a_call(database, function):
+    """Returns the SQLSTATE with which a call without arguments fails, or None. Its changes are rolled back."""
+    database.require("begin")
+    state = database.run(f"select from {function}").state
+    database.require("rollback")
+    return state
 
 
 @error(r"would still accept writes", Cause.CONCURRENT_CHANGE)
@@ -245,11 +252,12 @@ def rows_differ(scenario, command, match):
 
 @error(r"found differences.*--accept 'COLUMN")
 def generated_column_differs(scenario, command, match):
-    """An update through a parent can store any value in a column of PostgreSQL that only the child generates."""
+    """PostgreSQL can store a value that is not the expression's: in an update through a parent that does not generate the column, and in MERGE."""
     for table, column in re.findall(r"FileStore computes COLUMN (\S+)\.(\w+) differently", command.output):
-        if not scenario.source.rows(f"""
-                select from pg_inherits join pg_attribute on attrelid = inhparent
-                where inhrelid = '{table}'::regclass and attname = '{column}' and attgenerated = ''"""):
+        ((expression,),) = scenario.source.rows(f"""
+            select format('(%s)::%s', pg_get_expr(adbin, adrelid), format_type(atttypid, atttypmod))
+            from pg_attrdef join pg_attribute on (attrelid, attnum) = (adrelid, adnum) where adrelid = '{table}'::regclass and attname = '{column}'""")
+        if not scenario.source.rows(f"select from only {table} where {column} is distinct from {expression}"):
             raise Failure("FileStore computes a generated column differently")
         scenario.schema.resolve(f"alter table {table} alter column {column} drop expression")
     scenario.causes |= {Cause.SCHEMA_CHANGE, Cause.REWRITE}

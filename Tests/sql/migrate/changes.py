@@ -19,7 +19,7 @@ FEATURES = (
 UNUSABLE = re.compile("|".join([
     r"^create unique index .*on (only )?(\w+\.)?m\d",  # The writes would make a refresh fail.
     r"^create constraint trigger .*tf\d",  # It could call itself for ever.
-    r"^create or replace view (\S+) .* from \1(?!\w)",  # A view of itself can be neither read nor restored.
+    r"^create or replace view (?P<view>\S+) .* from (?P=view)(?!\w)",  # A view of itself can be neither read nor restored.
     r"disable trigger all",  # The writes would leave orphans.
     r"^alter domain \S+ (rename|validate) constraint",  # FileStore may not have it yet (Docs/SQL/Migrating.md).
 ]))
