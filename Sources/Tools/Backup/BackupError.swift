@@ -21,6 +21,8 @@ package enum BackupError: Error, Equatable {
   /// No backup has the changes that precede this one.
   case gap(before: String)
   case notCovered(target: String, windows: [String])
+  /// The clocks have shown this time more than once. The timestamps are the earliest and the latest that it can stand for.
+  case ambiguousTime(Int64, period: Range<Int64>, timestamps: ClosedRange<UInt64>)
   /// The text has the kind and the name of an object.
   case notFound(String)
   case interrupted
@@ -74,6 +76,12 @@ package enum BackupError: Error, Equatable {
       .usage(
         "the backups do not cover \(target)",
         next: windows.isEmpty ? "There is no full backup." : "They cover \(windows.joined(separator: ", and ")).")
+    case .ambiguousTime(let time, let period, let timestamps):
+      .usage(
+        "\(BackupPoint.text(time)) is ambiguous, because a node's clock was wrong. The ambiguous period is "
+          + "\(BackupPoint.text(period.lowerBound)) to \(BackupPoint.text(period.upperBound))",
+        next: "Restore a timestamp instead. If the clock was set back wrongly, pass --to \(timestamps.lowerBound). "
+          + "If it was ahead, pass --to \(timestamps.upperBound). Check the restored rows.")
     case .notFound(let object):
       CommandError(
         outcome: .notFound, message: "the backup has no \(Pretty.printable(object)) at that point",

@@ -20,6 +20,7 @@ final class ChangeArchiver {
   private var content: [UInt8] = []
   private var records = 0
   private var timestamps: ClosedRange<UInt64>?
+  private var sampler = TimeSampler()
 
   /// - Parameter previous: The newest backup.
   /// - Parameter after: The timestamp at which to start, which an existing backup must cover.
@@ -63,6 +64,7 @@ final class ChangeArchiver {
       case .schema(let change): manifest.schema.append(change)
       case .checkpoint(let point):
         manifest.through = point
+        sampler.noteCheckpoint(point)
         let isInterrupted = Interruption.isRequested
         guard isInterrupted || manifest.files.count >= Self.filesMax || Monotonic.now() >= begunAt + intervalSeconds
         else { return }
@@ -84,6 +86,7 @@ final class ChangeArchiver {
   private func add(_ record: BackupRecord, at timestamp: UInt64) throws(BackupError) {
     record.append(to: &content)
     records += 1
+    if let change = record.change { sampler.note(change.at) }
     timestamps = min(timestamps?.lowerBound ?? .max, timestamp)...max(timestamps?.upperBound ?? 0, timestamp)
     if content.count >= BackupArchive.fileBytes { try writeFile() }
   }
@@ -105,6 +108,8 @@ final class ChangeArchiver {
     precondition(manifest.files.allSatisfy { $0.last <= through }, "backup \(finished) ends at a checkpoint")
     manifest.clusterVersion = try cluster.supportedClusterVersion().rawValue
     manifest.settings = try SavedSettings.read(from: cluster)
+    manifest.times = sampler.samples
+    sampler = TimeSampler()
     try archive.commit(manifest)
     try committed(manifest)
     let path = URLText.subscriptionPath(manifest.cluster.subscription)

@@ -79,9 +79,12 @@ package struct RestorePlanner {
 
   /// Oldest first.
   package let manifests: [Manifest]
+  /// This machine's time, in microseconds since 1970.
+  private let now: Int64
 
-  package init(manifests: [Manifest]) {
+  package init(manifests: [Manifest], now: Int64 = BackupPoint.currentTime) {
     self.manifests = manifests
+    self.now = now
   }
 
   /// Newest first.
@@ -111,6 +114,9 @@ package struct RestorePlanner {
     return windows
   }
 
+  /// The times that cannot be restored although a window has them, because a clock was wrong. In microseconds since 1970.
+  package var ambiguousPeriods: [Range<Int64>] { Timeline(manifests, now: now).ambiguousPeriods }
+
   /// The incremental backups whose preceding changes no backup has.
   package var gaps: [BackupID] {
     var covered: UInt64?
@@ -123,13 +129,13 @@ package struct RestorePlanner {
   /// Plans the restore of all tables, or of one.
   ///
   /// A table that no longer exists at the latest point is restored as it was just before its last drop.
-  /// - Parameter firstChange: Returns the lowest timestamp among a backup's row changes that are later than a time.
+  /// - Parameter changePoints: Reads a backup's row changes, and returns the first point with each of their times.
   func plan(
-    _ target: RestoreTarget, table: Name?, firstChange: (Manifest, _ after: Int64) throws -> UInt64?
+    _ target: RestoreTarget, table: Name?, changePoints: (Manifest) throws -> [BackupPoint]
   ) throws -> RestorePlan {
     switch target {
     case .timestamp(let timestamp): return try plan(at: timestamp, table: table)
-    case .time(let time): return try plan(at: timestamp(at: time, firstChange), table: table)
+    case .time(let time): return try plan(at: timestamp(at: time, changePoints), table: table)
     case .latest:
       guard let newest = manifests.max(by: { $0.through.timestamp < $1.through.timestamp }) else {
         throw notCovered(target)
@@ -145,16 +151,39 @@ package struct RestorePlanner {
     }
   }
 
-  /// Returns the last timestamp up to which all changes have a time that is not after `time`.
-  private func timestamp(at time: Int64, _ firstChange: (Manifest, Int64) throws -> UInt64?) throws -> UInt64 {
-    guard let chain = chains.first(where: { $0.full.through.time <= time && time <= $0.end.time }) else {
-      throw notCovered(.time(time))
+  /// Returns the last timestamp up to which all changes have a time that is not after `time`. Throws if the time is ambiguous.
+  func timestamp(at time: Int64, _ changePoints: (Manifest) throws -> [BackupPoint]) throws -> UInt64 {
+    // An operator who names a future time goes by the cluster's clock, and not by this machine's.
+    var timeline = Timeline(manifests, now: time > now + Timeline.leadMicrosecondsMax ? nil : now)
+    let covering = chains.first { chain in
+      let points = [chain.full.through] + chain.increments.flatMap(\.recordedPoints)
+      return chain.full.through.time <= time && points.contains { $0.time >= time && timeline.isPlausible($0) }
     }
-    guard let spanning = chain.increments.first(where: { $0.through.time > time }) else { return chain.end.timestamp }
-    let later =
-      spanning.schema.filter { $0.at.time > time }.map(\.at.timestamp)
-      + [try firstChange(spanning, time)].compactMap { $0 }
-    return max(chain.full.through.timestamp, later.min().map { $0 - 1 } ?? spanning.through.timestamp)
+    if let next = timeline.firstPoint(after: time), let spanning = covering?.increments.first(where: { $0.has(next) }) {
+      timeline.add(try changePoints(spanning))
+    }
+    if let period = timeline.ambiguousPeriods.first(where: { $0.contains(time) }) {
+      throw BackupError.ambiguousTime(
+        time, period: period, timestamps: try timestamps(at: time, timeline, changePoints))
+    }
+    guard let covering else { throw notCovered(.time(time)) }
+    let last = timeline.firstPoint(after: time).map { $0.timestamp - 1 } ?? .max
+    return max(covering.full.through.timestamp, min(last, covering.end.timestamp))
+  }
+
+  /// Returns the earliest and the latest timestamp that an ambiguous time can stand for.
+  private func timestamps(at time: Int64, _ sampled: Timeline, _ changePoints: (Manifest) throws -> [BackupPoint])
+    throws -> ClosedRange<UInt64>
+  {
+    var timeline = sampled
+    let rough = sampled.passages(of: time)
+    let points = [rough.first, rough.last].compactMap { $0 }
+    for manifest in manifests where points.contains(where: manifest.has) { timeline.add(try changePoints(manifest)) }
+    let (first, last) = timeline.passages(of: time)
+    let end = manifests.map(\.through.timestamp).max() ?? 0
+    let earliest = first.map { $0.timestamp - 1 } ?? end
+    let latest = last.map { $0.timestamp - 1 } ?? end
+    return earliest...max(earliest, latest)
   }
 
   private func plan(at timestamp: UInt64, table only: Name?) throws(BackupError) -> RestorePlan {
@@ -184,15 +213,25 @@ package struct RestorePlanner {
   }
 }
 
+extension Manifest {
+  /// Whether this is an incremental backup with the changes at that point.
+  fileprivate func has(_ point: BackupPoint) -> Bool {
+    after.map { $0 < point.timestamp && point.timestamp <= through.timestamp } ?? false
+  }
+}
+
 extension BackupArchive {
   /// Plans a restore, and by default checks that its files exist.
   ///
   /// Manifests are read from the newest back to the full backup that is needed, so older damage does not matter.
   func plan(_ target: RestoreTarget, table: Name?, checksFiles: Bool = true) throws -> RestorePlan {
+    if case .time(let time) = target {
+      return try plan(.timestamp(timestamp(at: time)), table: table, checksFiles: checksFiles)
+    }
     let entries = try entries()
     var (newestFirst, damage) = ([Manifest](), BackupError?.none)
     func attempt() throws -> RestorePlan {
-      try RestorePlanner(manifests: newestFirst.reversed()).plan(target, table: table, firstChange: firstChange)
+      try RestorePlanner(manifests: newestFirst.reversed()).plan(target, table: table, changePoints: changePoints)
     }
     for entry in entries.reversed() where entry.needsManifest {
       do throws(BackupError) { newestFirst.append(try manifest(entry.id)) } catch {
@@ -210,9 +249,32 @@ extension BackupArchive {
     return plan
   }
 
-  private func firstChange(in manifest: Manifest, after time: Int64) throws -> UInt64? {
-    try manifest.files.compactMap { file in
-      try withRecords(of: file) { $0.compactMap { $0.change?.at }.filter { $0.time > time }.map(\.timestamp).min() }
-    }.min()
+  /// Reads all manifests, because the clocks may have shown the same time in any of the backups.
+  private func timestamp(at time: Int64) throws -> UInt64 {
+    var manifests: [Manifest] = []
+    var unreadable: BackupError?
+    for entry in try entries() where entry.needsManifest {
+      do throws(BackupError) { manifests.append(try manifest(entry.id)) } catch {
+        if case .storageFailed = error { throw error }
+        unreadable = error
+      }
+    }
+    guard !manifests.isEmpty else { throw unreadable ?? .noBackups(location: storage.location) }
+    do { return try RestorePlanner(manifests: manifests).timestamp(at: time, changePoints) } catch {
+      if case .notCovered? = error as? BackupError { throw unreadable ?? error }
+      throw error
+    }
+  }
+
+  private func changePoints(in manifest: Manifest) throws -> [BackupPoint] {
+    var first: [Int64: UInt64] = [:]
+    for file in manifest.files {
+      try withRecords(of: file) { records in
+        for point in records.compactMap({ $0.change?.at }) {
+          first[point.time] = min(first[point.time] ?? .max, point.timestamp)
+        }
+      }
+    }
+    return first.map { BackupPoint(timestamp: $0.value, time: $0.key) }.sorted { $0.timestamp < $1.timestamp }
   }
 }

@@ -36,8 +36,8 @@ import Testing
   }
 
   private func plan(_ manifests: [Manifest], _ target: RestoreTarget, table: String? = nil) throws -> RestorePlan {
-    try RestorePlanner(manifests: manifests).plan(target, table: table.map(Name.init)) { manifest, time in
-      max(UInt64(time) / 10, manifest.after ?? 0) + 1
+    try RestorePlanner(manifests: manifests).plan(target, table: table.map(Name.init)) { manifest in
+      ((manifest.after ?? 0) + 1...manifest.through.timestamp).map(point)
     }
   }
 

@@ -36,6 +36,9 @@ package struct BackupPoint: Equatable, Codable, CustomStringConvertible {
 
   package var description: String { "\(Self.text(time)) (timestamp \(timestamp))" }
 
+  /// This machine's time, in the same unit.
+  package static var currentTime: Int64 { DateTime.now.microseconds }
+
   /// Formats a time as in RFC 3339.
   package static func text(_ time: Int64) -> String {
     var text: [UInt8] = []
@@ -87,6 +90,8 @@ package struct Manifest: Equatable, Codable {
   var clusterVersion: UInt16?
   /// The cluster settings at that time, by name. Nil if none was set.
   var settings: [String: String]?
+  /// What a `TimeSampler` has kept of an incremental backup's times. Nil before release 1.3.
+  var times: [BackupPoint]?
 
   package var isFull: Bool { after == nil }
   package var records: Int { files.reduce(0) { $0 + $1.records } }

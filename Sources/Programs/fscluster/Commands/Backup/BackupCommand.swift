@@ -38,15 +38,21 @@ struct BackupCommand: ParsableCommand {
   /// The result of `list` and `verify`.
   private struct Report: Encodable {
     struct Window: Encodable { var fromTimestamp, fromTime, toTimestamp, toTime: String }
+    struct Period: Encodable { var fromTime, toTime: String }
 
     var backups: [Line]
     var windows: [Window]
+    var ambiguous: [Period]
     var incomplete: [String]
     var problems: [String]
 
     init(_ survey: BackupArchive.Survey) {
       backups = survey.manifests.map(Line.init)
-      windows = RestorePlanner(manifests: survey.manifests).windows.map {
+      let planner = RestorePlanner(manifests: survey.manifests)
+      ambiguous = planner.ambiguousPeriods.map {
+        Period(fromTime: BackupPoint.text($0.lowerBound), toTime: BackupPoint.text($0.upperBound))
+      }
+      windows = planner.windows.map {
         Window(
           fromTimestamp: String($0.from.timestamp), fromTime: BackupPoint.text($0.from.time),
           toTimestamp: String($0.to.timestamp), toTime: BackupPoint.text($0.to.time))
@@ -60,7 +66,11 @@ struct BackupCommand: ParsableCommand {
         incomplete.map { "incomplete: backup \($0) is being written, or was interrupted" }
         + problems.map { "problem: " + $0 }
       let coverage = problems.isEmpty ? windows.map { "restorable: \($0.fromTime) to \($0.toTime)" } : []
-      (asJSON ? [Console.json(self)] : (backups.isEmpty ? [] : lines) + coverage + findings).forEach(Console.out)
+      let exceptions = ambiguous.map {
+        "ambiguous: \($0.fromTime) to \($0.toTime) can be restored only by timestamp, because a clock was wrong"
+      }
+      let text: [String] = (backups.isEmpty ? [] : lines) + coverage + exceptions + findings
+      (asJSON ? [Console.json(self)] : text).forEach(Console.out)
       guard problems.isEmpty else {
         throw CommandError.failed(
           "the backups have \(Pretty.count(problems.count, "problem"))",

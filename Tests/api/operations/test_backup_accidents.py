@@ -1,0 +1,162 @@
+"""Tests backups and restores after accidents: a wrong clock, a damaged file, and the loss of all nodes."""
+
+import datetime
+import json
+import pathlib
+import struct
+import subprocess
+import tempfile
+import unittest
+
+import postgres
+from client import Client, Connections
+from cluster import FSCLUSTER, Cluster, free_ports
+from test_changes import Feed
+
+# Adds the seconds in the file OFFSET_FILE to the wall clock.
+SHIFTED_CLOCK = r"""
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <time.h>
+
+static int (*original)(clockid_t, struct timespec *);
+static volatile long *offset;
+
+__attribute__((constructor)) static void start(void) {
+  original = dlsym(RTLD_NEXT, "clock_gettime");
+  offset = mmap(0, sizeof *offset, PROT_READ, MAP_SHARED, open(getenv("OFFSET_FILE"), O_RDONLY | O_CLOEXEC), 0);
+}
+
+int clock_gettime(clockid_t clock, struct timespec *time) {
+  if (!original) start();
+  int result = original(clock, time);
+  if (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE) time->tv_sec += *offset;
+  return result;
+}
+"""
+
+
+class Site:
+    """A cluster of one node."""
+
+    def __init__(self, case, variables=None):
+        self.cluster = Cluster("site", ports=free_ports(1))
+        case.addCleanup(self.cluster.destroy, keep=False)
+        self.cluster.settings[1] = variables or {}
+        connections = Connections(self.cluster)
+        case.addCleanup(connections.close)
+        self.client = Client(connections, table=None)
+        self.start()
+
+    def start(self):
+        self.cluster.start(1)
+        self.cluster.wait_ready(1)
+
+    def run(self, *arguments):
+        return subprocess.run([FSCLUSTER, *map(str, arguments), "--directory", self.cluster.path], capture_output=True, text=True, timeout=300)
+
+    def fscluster(self, *arguments):
+        done = self.run(*arguments)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done
+
+    def sql(self, statement):
+        with postgres.connect(self.cluster) as connection:
+            cursor = connection.execute(statement)
+            return cursor.fetchall() if cursor.description else None
+
+    def create_table(self):
+        self.sql("create table t (k bigint primary key, v bigint); insert into t values (1, 0)")
+
+    def value(self, table="t"):
+        return self.sql(f"select v from {table}")[0][0]
+
+
+class AccidentCase(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="filestore-backup-")))
+        self.backups = self.directory / "backups"
+
+    def offline(self, command, *options):
+        """Runs a command that needs no cluster."""
+        return subprocess.run([FSCLUSTER, "backup", command, self.backups, *options], cwd=self.directory, capture_output=True, text=True, timeout=300)
+
+    def back_up(self, site, *options):
+        """Returns the backups that were written."""
+        return [json.loads(line) for line in site.fscluster("backup", "create", self.backups, "--json", *options).stdout.splitlines()]
+
+
+class WrongClock(AccidentCase):
+    def setUp(self):
+        super().setUp()
+        library = self.directory / "clock.so"
+        subprocess.run(["clang", "-shared", "-fPIC", "-xc", "-", "-o", library], input=SHIFTED_CLOCK, text=True, check=True)
+        self.offset = self.directory / "offset"
+        self.offset.write_bytes(bytes(8))
+        self.site = Site(self, {"LD_PRELOAD": str(library), "OFFSET_FILE": str(self.offset)})
+        self.site.create_table()
+        self.back_up(self.site)
+
+    def shift_clock(self, seconds):
+        with open(self.offset, "r+b") as file:
+            file.write(struct.pack("q", seconds))
+
+        def has_noticed():
+            return abs(self.site.sql("select extract(epoch from now())::float8")[0][0] - datetime.datetime.now().timestamp() - seconds) < 60
+
+        self.site.cluster.wait(has_noticed, "the node has read its clock")
+
+    def update(self, value):
+        """Returns the time of the change once the cluster has recorded it. Until then, each feed reports its own time."""
+        start = self.checkpoint_and_times("follow=false")[0]
+        self.site.sql(f"update t set v = {value}")
+        seen = []
+
+        def is_recorded():
+            seen.append(self.checkpoint_and_times(f"follow=false&after={start}")[1][0])
+            return seen[-2:] == [seen[-1]] * 2
+
+        self.site.cluster.wait(is_recorded, "the time of the change is recorded")
+        return seen[-1]
+
+    def checkpoint_and_times(self, query):
+        feed = Feed(self.site.client, f"table=t&{query}")
+        lines = list(feed)
+        feed.close()
+        return lines[-1]["resolved"], [line["time"] for line in lines if "resolved" not in line]
+
+    def test_a_time_after_the_clock_was_ahead_is_restored(self):
+        self.shift_clock(1800)
+        self.update(1)
+        self.shift_clock(0)
+        time = self.update(2)
+        self.update(3)
+        self.back_up(self.site, "--incremental")
+        self.site.fscluster("restore", self.backups, "--table", "t", "--as", "u", "--to", time)
+        self.assertEqual(self.site.value("u"), 2)
+
+    def test_a_time_that_the_clock_has_shown_twice_is_rejected(self):
+        # The whole history is moved into the past, where the restoring machine's clock cannot tell which times are wrong.
+        self.shift_clock(-1800)
+        self.update(1)
+        self.backups = self.directory / "earlier"
+        self.back_up(self.site)
+        self.shift_clock(-900)
+        self.update(2)
+        self.shift_clock(-1800)
+        time = self.update(3)
+        self.update(4)
+        self.back_up(self.site, "--incremental")
+        done = self.site.run("restore", self.backups, "--table", "t", "--as", "u", "--to", time)
+        ambiguous = json.loads(self.offline("list", "--json").stdout).get("ambiguous")
+        # A node that does not record the jump leaves nothing ambiguous.
+        if done.returncode == 0:
+            return self.assertEqual((self.site.value("u"), ambiguous), (3, []))
+        self.assertRegex(done.stderr, r"is ambiguous.*The ambiguous period is \d{4}-")
+        self.assertEqual(len(ambiguous), 1)
+        timestamp = done.stderr.split("If it was ahead, pass --to ")[1].split(".")[0]
+        self.site.fscluster("restore", self.backups, "--table", "t", "--as", "u", "--to", timestamp)
+        self.assertEqual(self.site.value("u"), 3)
