@@ -1,7 +1,7 @@
 import FSAdmin
 
-// Checking and pruning. Neither needs the cluster or the lock: a writer only adds backups, and pruning leaves the newest
-// full backup and everything after it.
+// Checking and pruning. Neither needs the cluster or the lock: a writer only adds backups, and pruning leaves a full
+// backup that it has verified, and everything after it.
 
 extension BackupArchive {
   /// The manifests that could be read, oldest first, and what is wrong with the backups.
@@ -50,22 +50,57 @@ extension BackupArchive {
     return survey
   }
 
-  /// Returns the backups that are not needed to restore `time` or any later time, oldest first.
+  /// Returns the plan of the latest point. Throws unless all of its manifests can be read, and all of its files are listed.
+  func latestChain() throws -> RestorePlan {
+    let plan = try plan(.latest, table: nil)
+    if let damage = plan.bypassed { throw damage }
+    return plan
+  }
+
+  /// Reads every file that a restore of the latest point needs. `keepAlive` is called before each.
+  func verifyLatestChain(keepAlive: () throws -> Void) throws {
+    for file in try latestChain().files {
+      try keepAlive()
+      try withRecords(of: file) { _ in }
+    }
+  }
+
+  /// What `prune` removes, and why it keeps more than it was asked to.
+  package struct Pruning {
+    /// Oldest first.
+    package var obsolete: [Entry] = []
+    /// The damage in the full backups that should have made the older ones obsolete.
+    package var problems: [BackupError] = []
+  }
+
+  /// Finds the backups that are not needed to restore `time` or any later time.
   ///
-  /// These are the ones before the newest full backup that is not after `time` and has all of its files.
-  package func obsolete(before time: Int64) throws(BackupError) -> [Entry] {
+  /// These are the ones before the newest intact full backup that is not after `time`. If there are any, all files of that full backup
+  /// are read first.
+  package func pruning(before time: Int64) throws -> Pruning {
     let entries = try entries()
-    guard entries.contains(where: \.isComplete) else { throw .noBackups(location: storage.location) }
-    var kept: BackupID?
+    guard entries.contains(where: \.isComplete) else { throw BackupError.noBackups(location: storage.location) }
+    let timeline = Timeline([], now: BackupPoint.currentTime)
+    var candidates: [Manifest] = []
     for entry in entries where entry.isComplete {
       do throws(BackupError) {
         let manifest = try manifest(entry.id)
+        // A clock that was far ahead must not stop the pruning until that time has come.
+        guard timeline.isPlausible(manifest.through) else { continue }
         if manifest.through.time > time { break }
-        guard manifest.isFull else { continue }
-        try Self.checkPresence(of: manifest.files, in: [entry])
-        kept = entry.id
+        if manifest.isFull { candidates.append(manifest) }
       } catch { guard error.isDamage else { throw error } }
     }
-    return kept.map { kept in entries.filter { $0.id < kept } } ?? []
+    var pruning = Pruning()
+    for full in candidates.reversed() where full.id != entries.first?.id {
+      do {
+        for file in full.files { try withRecords(of: file) { _ in } }
+        pruning.obsolete = entries.filter { $0.id < full.id }
+        break
+      } catch let error as BackupError where error.isDamage {
+        pruning.problems.append(error)
+      }
+    }
+    return pruning
   }
 }

@@ -11,6 +11,8 @@ package final class BackupArchive {
   package let storage: any BackupStorage
   /// The first key encrypts new files. Empty for unencrypted backups.
   package let keys: [MasterKey]
+  /// Plans leave out the full backups for which this returns true, and use an older one.
+  var avoidsFullBackup: (BackupID) -> Bool = { _ in false }
 
   package init(_ storage: any BackupStorage, keys: [MasterKey]) { (self.storage, self.keys) = (storage, keys) }
 

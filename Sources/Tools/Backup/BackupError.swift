@@ -28,12 +28,17 @@ package enum BackupError: Error, Equatable {
   case interrupted
 
   /// Whether one file is lost, and the others may still be readable.
-  var isDamage: Bool {
+  var isDamage: Bool { damagedFile != nil }
+
+  var damagedFile: String? {
     switch self {
-    case .missing, .damaged: true
-    default: false
+    case .missing(let file), .damaged(let file, _): file
+    default: nil
     }
   }
+
+  /// Whether a new full backup is the remedy.
+  var breaksChain: Bool { if case .gap = self { true } else { isDamage } }
 
   package var commandError: CommandError {
     switch self {

@@ -83,12 +83,9 @@ package final class BackupWriter {
 
   /// Returns whether the newest backup has all the files that it needs. Throws instead if full backups are not automatic.
   private func canContinue() throws -> Bool {
-    do { _ = try archive.plan(.latest, table: nil) } catch let error as BackupError {
-      guard settings.fullEverySeconds != nil else { throw error }
-      switch error {
-      case .missing, .damaged, .gap: Console.note("warning: \(error.commandError.message); taking a full backup")
-      default: throw error
-      }
+    do { _ = try archive.latestChain() } catch let error as BackupError {
+      guard settings.fullEverySeconds != nil, error.breaksChain else { throw error }
+      Console.note("warning: \(error.commandError.message); taking a full backup")
       return false
     }
     return true

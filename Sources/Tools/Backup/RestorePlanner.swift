@@ -48,6 +48,8 @@ struct RestorePlan: Equatable {
   var clusterVersion: UInt16 = 1
   /// The cluster settings at the end of the last of those backups.
   var settings: [String: String] = [:]
+  /// Set if the latest point is planned without a manifest that is newer than the full backup.
+  var bypassed: BackupError?
 
   /// Returns the plan for some of the tables.
   func restricted(to isIncluded: (Name) -> Bool) -> RestorePlan {
@@ -234,17 +236,23 @@ extension BackupArchive {
       try RestorePlanner(manifests: newestFirst.reversed()).plan(target, table: table, changePoints: changePoints)
     }
     for entry in entries.reversed() where entry.needsManifest {
-      do throws(BackupError) { newestFirst.append(try manifest(entry.id)) } catch {
+      do throws(BackupError) {
+        let manifest = try manifest(entry.id)
+        if manifest.isFull, avoidsFullBackup(entry.id) { continue }
+        newestFirst.append(manifest)
+      } catch {
         // An earlier state must not pass for the latest one.
-        guard target != .latest, error.isDamage else { throw error }
+        let isPassed = newestFirst.first.map { $0.through.time >= $0.fullTime } ?? false
+        guard target != .latest || isPassed, error.isDamage else { throw error }
         damage = damage ?? error
         continue
       }
       if newestFirst.last?.isFull == true, (try? attempt()) != nil { break }
     }
     guard !newestFirst.isEmpty else { throw damage ?? .noBackups(location: storage.location) }
-    let plan: RestorePlan
+    var plan: RestorePlan
     do { plan = try attempt() } catch { throw damage ?? error }
+    if target == .latest { plan.bypassed = damage }
     if checksFiles { try Self.checkPresence(of: plan.files, in: entries) }
     return plan
   }

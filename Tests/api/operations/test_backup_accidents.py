@@ -11,6 +11,7 @@ import unittest
 import postgres
 from client import Client, Connections
 from cluster import FSCLUSTER, Cluster, free_ports
+from test_backup import flipped, replaced
 from test_changes import Feed
 
 # Adds the seconds in the file OFFSET_FILE to the wall clock.
@@ -160,3 +161,53 @@ class WrongClock(AccidentCase):
         timestamp = done.stderr.split("If it was ahead, pass --to ")[1].split(".")[0]
         self.site.fscluster("restore", self.backups, "--table", "t", "--as", "u", "--to", timestamp)
         self.assertEqual(self.site.value("u"), 3)
+
+
+class DamageCase(AccidentCase):
+    """The destination has two full backups. Between and after them, rows were changed, inserted and deleted."""
+
+    ROWS = [(1, 2), (3, 0), (4, 0)]
+
+    def setUp(self):
+        super().setUp()
+        self.site = Site(self)
+        self.site.create_table()
+        self.site.sql("create index on t (v); insert into t values (2, 0), (5, 0)")
+        self.back_up(self.site)
+        self.site.sql("update t set v = 1 where k = 1; delete from t where k = 2; insert into t values (3, 0)")
+        self.full = self.back_up(self.site)[0]["id"]
+        self.site.sql("update t set v = 2 where k = 1; delete from t where k = 5; insert into t values (4, 0)")
+        self.back_up(self.site, "--incremental")
+
+    def file_of(self, table):
+        """Returns the data file of a stored table in the second full backup."""
+        frame = (self.backups / f"{self.full}.manifest").read_bytes()[10:-4]
+        manifest = json.loads(subprocess.check_output(["zstd", "-d"], input=frame))
+        return next(self.backups / file["name"] for file in manifest["files"] if file["table"].endswith(table))
+
+    def damage(self):
+        file = self.file_of(".t_v_idx")
+        file.write_bytes(flipped(file))
+
+
+class DamagedBackup(DamageCase):
+    def test_a_restore_falls_back_to_the_older_full_backup(self):
+        index, catalog, manifest = self.file_of(".t_v_idx"), self.file_of(".catalog"), self.backups / f"{self.full}.manifest"
+        for number, (file, content) in enumerate([(index, flipped(index)), (index, None), (catalog, flipped(catalog)), (manifest, b"")]):
+            with self.subTest(file=file.name, content=content), replaced(file, content):
+                done = self.site.fscluster("restore", self.backups, "--table", "t", "--as", f"u{number}")
+                self.assertRegex(done.stderr, f"warning: {file.name} is (damaged|missing).* Full backup 00000001-")
+                self.assertEqual(self.site.sql(f"select * from u{number} order by k"), self.ROWS)
+        self.site.fscluster("check")
+
+    def test_prune_keeps_the_last_good_backup(self):
+        self.damage()
+        self.site.cluster.wait(lambda: self.offline("prune", "--keep", "1s").returncode == 1, "prune has examined the damaged backup", 20)
+        self.assertRegex(self.offline("prune", "--keep", "1s").stderr, "older backups were kept, because .* is damaged")
+        target = Site(self)
+        target.fscluster("restore", self.backups)
+        self.assertEqual(target.sql("select * from t order by k"), self.ROWS)
+        target.fscluster("check")
+        newest = self.back_up(self.site)
+        self.site.cluster.wait(lambda: self.offline("prune", "--keep", "1s").returncode == 0, "an intact full backup has taken its place")
+        self.assertEqual(json.loads(self.offline("list", "--json").stdout)["backups"], newest)

@@ -6,6 +6,9 @@ import struct FSAPI.RestoreCall
 import struct FSTables.ClusterVersion
 
 /// Runs `restore`: finds the point and the object in the backups, and starts, resumes or abandons their restore.
+///
+/// If a file of the full backup is damaged, it starts again from an older full backup. It need not remove the rows that it has loaded:
+/// each is either the same in the older backup, or is overwritten by a change since then.
 package final class Restorer {
   package struct Request {
     var target: RestoreTarget
@@ -34,11 +37,16 @@ package final class Restorer {
 
   private typealias Outcome = (tables: Int, warnings: [String])
 
+  /// A failure after which the restore can be resumed.
+  private struct Incomplete: Error { var cause: any Error }
+
   private let cluster: Cluster
   private let archive: BackupArchive
   private let request: Request
   private let marker: RestoreMarker
   private let loader: TableLoader
+  /// The oldest full backup in which this run has found damage. Only older ones can be used.
+  private var damagedFull: BackupID?
 
   /// Identifies the request in the marker.
   private var subject: String { request.target.description + (request.object.map { " of " + $0.source.label } ?? "") }
@@ -55,12 +63,52 @@ package final class Restorer {
   package func run() throws -> Summary {
     let started = Monotonic.now()
     let user = try superuser()
+    var bypassed: [BackupError] = []
+    while true {
+      do {
+        let (plan, outcome) = try attempt(as: user)
+        if let damage = plan.bypassed { bypassed.append(damage) }
+        let warnings = bypassed.map { "\($0.commandError.message). Full backup \(plan.full) was used without it" }
+        return Summary(
+          timestamp: String(plan.timestamp), tables: outcome.tables, rows: loader.written,
+          seconds: Monotonic.now() - started, warnings: warnings + outcome.warnings)
+      } catch {
+        let cause = (error as? Incomplete)?.cause ?? error
+        guard let damage = cause as? BackupError, try fallBack(from: damage) else {
+          throw error is Incomplete ? Self.incomplete(because: cause) : error
+        }
+        bypassed.append(damage)
+      }
+    }
+  }
+
+  /// Returns whether an older full backup can take the place of a damaged one, and prepares for another attempt if so.
+  private func fallBack(from damage: BackupError) throws -> Bool {
+    guard let id = damage.damagedFile.flatMap({ BackupID(fileName: $0) }), id != damagedFull,
+      (try? archive.manifest(id))?.isFull == true
+    else { return false }
+    let target: RestoreTarget = try marker.load().map { .timestamp($0.timestamp) } ?? request.target
+    let wanted = try? archive.plan(target, table: nil, checksFiles: false)
+    archive.avoidsFullBackup = { $0 >= id }
+    guard let older = try? archive.plan(target, table: nil, checksFiles: false), older.timestamp == wanted?.timestamp
+    else { return false }
+    Console.note("\(damage.commandError.message); starting again from full backup \(older.full)")
+    try loader.drain()
+    damagedFull = id
+    return true
+  }
+
+  private func attempt(as user: String) throws -> (RestorePlan, Outcome) {
     let earlier = try marker.load()
     let (plan, metadata) = try locate(resuming: earlier)
     try cluster.checkRestore(from: ClusterVersion(plan.clusterVersion))
     let definitions = request.object.flatMap { metadata?.definitions(for: $0.source) }
     let id = definitions.map { _ in UInt32.random(in: 0 ... .max) }
     var state = earlier ?? RestoreMarker.State(target: subject, timestamp: plan.timestamp, full: plan.full, id: id)
+    if state.full != plan.full {
+      state.full = plan.full
+      state.files = 0
+    }
     let outcome: Outcome
     if let definitions, let restore = objectRestore(state) {
       outcome = try run(restore, definitions, plan, from: state, isNew: earlier == nil)
@@ -78,9 +126,7 @@ package final class Restorer {
         return (loaded.tables, warnings + loaded.warnings)
       }
     }
-    return Summary(
-      timestamp: String(plan.timestamp), tables: outcome.tables, rows: loader.written,
-      seconds: Monotonic.now() - started, warnings: outcome.warnings)
+    return (plan, outcome)
   }
 
   /// Discards what an interrupted restore has written. An object of SQL that it has already published remains.
@@ -114,14 +160,15 @@ package final class Restorer {
     return identity.user
   }
 
-  /// A resumed restore keeps its timestamp, even if newer backups have been written since.
+  /// A resumed restore keeps its timestamp, even if newer backups have been written since. It keeps its full backup unless that is damaged.
   private func locate(resuming earlier: RestoreMarker.State?) throws -> (RestorePlan, SQLMetadata?) {
     func locate(at target: RestoreTarget) throws -> (RestorePlan, SQLMetadata?) {
       try request.object.map { try archive.locate($0.source, at: target) } ?? (archive.plan(target, table: nil), nil)
     }
     guard let earlier else { return try locate(at: request.target) }
+    if damagedFull == nil { archive.avoidsFullBackup = { $0 > earlier.full } }
     guard earlier.target == subject, case let found = try locate(at: .timestamp(earlier.timestamp)),
-      found.0.full == earlier.full
+      found.0.full == earlier.full || damagedFull != nil && found.0.full < earlier.full
     else {
       throw CommandError.usage(
         "another restore, to \(Pretty.printable(earlier.target)) from backup \(earlier.full), is incomplete",
@@ -183,12 +230,14 @@ package final class Restorer {
       let outcome = try body()
       try marker.remove()
       return outcome
-    } catch {
-      guard let cause = (error as? BackupError)?.commandError ?? error as? CommandError else { throw error }
-      let hint = "Run the same command again to resume, or add --abandon to discard what it has written."
-      throw CommandError.failed(
-        "the restore is incomplete: \(cause.message)",
-        next: [cause.next.map(Self.withUsersNames), hint].compactMap { $0 }.joined(separator: " "))
-    }
+    } catch { throw Incomplete(cause: error) }
+  }
+
+  private static func incomplete(because error: any Error) -> any Error {
+    guard let cause = (error as? BackupError)?.commandError ?? error as? CommandError else { return error }
+    let hint = "Run the same command again to resume, or add --abandon to discard what it has written."
+    return CommandError.failed(
+      "the restore is incomplete: \(cause.message)",
+      next: [cause.next.map(withUsersNames), hint].compactMap { $0 }.joined(separator: " "))
   }
 }

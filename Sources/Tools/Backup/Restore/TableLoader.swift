@@ -89,6 +89,9 @@ final class TableLoader {
     try marker.save(state)
   }
 
+  /// Waits for the batches that a failed load has left in flight.
+  func drain() throws(CommandError) { try writer.wait() }
+
   /// Writes rows to a stored table of SQL, and waits for them.
   func write(_ rows: MetadataRows, to table: String) throws {
     var content: [UInt8] = []

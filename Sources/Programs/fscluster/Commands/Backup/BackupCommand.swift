@@ -190,7 +190,10 @@ struct BackupCommand: ParsableCommand {
   struct Prune: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Remove the backups that are not needed to restore a recent period.",
-      discussion: "The newest full backup and all later backups are always kept.")
+      discussion: """
+        Before it removes anything, it reads the full backup that takes the place of the older ones. If that is damaged, \
+        it keeps the older ones, and exits with 1.
+        """)
 
     @OptionGroup var backups: BackupOptions
     @Option(help: ArgumentHelp("The period that stays restorable, such as 30d.", valueName: "time")) var keep: String
@@ -200,7 +203,8 @@ struct BackupCommand: ParsableCommand {
       try BackupError.reporting {
         let start = Int64(Date().timeIntervalSince1970 * 1e6) - Int64(try seconds(keep, of: "--keep")) * 1_000_000
         let archive = try backups.open()
-        let obsolete = try archive.obsolete(before: start)
+        let pruning = try archive.pruning(before: start)
+        let obsolete = pruning.obsolete
         // If this is interrupted, each remaining incremental backup still has the backups that it continues.
         for entry in obsolete.reversed() { try archive.remove(entry) }
         let bytes = obsolete.flatMap(\.sizes.values).reduce(0, +)
@@ -208,6 +212,11 @@ struct BackupCommand: ParsableCommand {
           json
             ? Console.json(["removed": obsolete.count, "bytes": bytes])
             : "removed \(Pretty.count(obsolete.count, "backup")), \(Pretty.bytes(UInt64(bytes)))")
+        if let problem = pruning.problems.first {
+          throw CommandError.failed(
+            "older backups were kept, because \(problem.commandError.message)",
+            next: "Put back a copy of the file, or take a new full backup.")
+        }
       }
     }
   }
