@@ -416,6 +416,23 @@ class Promotion(test_standby.Case):
 
 @marks.full
 class Restore(test_restore.RestoreCase):
+    def test_a_restore_keeps_the_slots_of_other_tables(self):
+        session = self.new_database("other", "create table t as select 1 as id; create table u (id int); create publication p for table t, u")
+        create(session)
+        for slot, plugin in ("filtered", "wal2json"), ("everything", "test_decoding"):
+            session.execute("select pg_create_logical_replication_slot(%s, %s)", [slot, plugin])
+        self.create()
+        session.execute("insert into u values (1)")
+        self.restore("--database other --table t --as t_before")
+        session.execute("insert into u values (2)")
+        self.assertEqual(transactions(messages(session)), [["I u 1"], ["I u 2"]])
+        changes = "pg_logical_slot_get_changes('filtered', null, null, 'format-version', '2', 'include-transaction', 'off', 'add-tables', 'public.u')"
+        self.assertEqual(value(session, f"count(*) from {changes}"), 2)
+        self.assertEqual(state(session.execute, "select pg_logical_slot_get_changes('everything', null, null)"), "55000")
+        lost = "array_agg(slot_name::text) from pg_replication_slots where wal_status = 'lost'"
+        self.assertEqual(value(session, lost), ["everything"])
+        session.execute("select pg_drop_replication_slot(slot_name) from pg_replication_slots")
+
     def test_a_restore_invalidates_slots(self):
         session = self.new_database("shop", "create table t as select 1 as id; create publication p for all tables")
         create(session)

@@ -76,7 +76,7 @@ final class ChangeSender {
   }
 
   private func send(_ event: DecodedEvent) throws {
-    try plugin.encode(event) { lsn, message in
+    try reader.encode(event, with: plugin) { lsn, message in
       // Consumers that resume by the LSN of a row would skip the row after a description with the same LSN.
       let position: UInt64 = plugin.isDescription(message) ? 0 : lsn.position
       queuedBytes = client.enqueue(header: header("w", [position, position]), payload: message)

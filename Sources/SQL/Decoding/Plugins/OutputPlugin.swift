@@ -5,7 +5,8 @@ import FSSQLTypes
 protocol OutputPlugin: AnyObject {
   typealias Emit = (LogSequenceNumber, [UInt8]) throws -> Void
 
-  /// Passes each message to `emit`. A message has a transaction's end LSN only if it completes that transaction.
+  /// Passes each message to `emit`. A message has a transaction's end LSN only if it completes that transaction. Throws
+  /// `SlotLoss` at the beginning of a transaction that has restored one of the consumer's tables.
   func encode(_ event: DecodedEvent, emit: Emit) throws
   /// Whether a message only describes the next change, and shares its LSN.
   func isDescription(_ message: [UInt8]) -> Bool

@@ -53,6 +53,7 @@ final class TestDecoding: OutputPlugin {
     switch event {
     case .begin(let transaction):
       tables.begin(transaction)
+      try transaction.checkRestoredTables { try printed($0) != nil }
       hasSentBegin = false
       if !skipsEmptyTransactions { try sendBegin(emit) }
     case .catalog(let catalog): tables.use(catalog)

@@ -39,6 +39,7 @@ final class Wal2JSON: OutputPlugin {
     switch event {
     case .begin(let transaction):
       tables.begin(transaction)
+      try transaction.checkRestoredTables { try printed($0) != nil }
       try format.begin(emit)
     case .catalog(let catalog): tables.use(catalog)
     case .change(let change): if !change.isSuperseded { try encode(change, emit) }

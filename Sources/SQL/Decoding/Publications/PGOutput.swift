@@ -53,6 +53,7 @@ final class PGOutput: OutputPlugin {
       transaction = next
       intermediateCatalog = nil
       hasSentBegin = false
+      try next.checkRestoredTables { isPublishedAtCommit($0.oid) }
     case .catalog(let next):
       intermediateCatalog = next
       forgetTables()

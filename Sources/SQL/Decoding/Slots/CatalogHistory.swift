@@ -21,8 +21,8 @@ final class CatalogHistory {
     var released: Set<Name> = []
     /// The earlier definitions of the tables that have changed. Never iterated.
     var previous: [OID: TableDescriptor] = [:]
-    /// A table that has appeared with the rows of a backup.
-    var restored: TableDescriptor?
+    /// The tables that have appeared with the rows of a backup.
+    var restored: [TableDescriptor] = []
   }
 
   private(set) var stored: StoredCatalog
@@ -146,7 +146,7 @@ extension CatalogHistory.Effects {
   ) {
     previous[table.oid] = old
     guard old?.storage != table.storage else { return }
-    if StorageName.isRestored(table.storage) { restored = table }
+    if StorageName.isRestored(table.storage) { restored.append(table) }
     // The rows of a new table are insertions, unless it replaces an implicit table.
     guard old != nil || table.conversion != nil else { return }
     let source = old.map(StorageCopies.id) ?? StorageCopies.namedStorageID

@@ -48,6 +48,14 @@ struct DecodedTransaction {
   let catalog: CatalogSnapshot
   /// Differs from that of the reader's previous transaction if `catalog` does.
   let catalogGeneration: Int
+  /// The tables that this transaction has restored. No slot has their rows.
+  let restored: [TableDescriptor]
+
+  /// Throws `SlotLoss` if the consumer would miss the rows of a restored table.
+  func checkRestoredTables(isSent: (TableDescriptor) throws -> Bool) throws {
+    guard let table = try restored.first(where: isSent) else { return }
+    throw SlotLoss(cause: "Table \"\(table.name)\" was restored from a backup.")
+  }
 }
 
 /// A table that a transaction has emptied, with the options of the TRUNCATE.

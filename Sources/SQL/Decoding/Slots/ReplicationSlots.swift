@@ -224,7 +224,7 @@ struct ReplicationSlots: SlotCommands {
     try read(reader, upTo: end, confirms: confirms) { event in
       if case .begin(let transaction) = event { xid = .integer(transaction.xid) }
       if case .message(let message) = event, !message.isTransactional { xid = .int(0) }
-      try output.encode(event) { lsn, message in
+      try reader.encode(event, with: output) { lsn, message in
         guard !asText || message.withUnsafeBytes({ $0.isValidText }) else {
           throw SQLError(.characterNotInRepertoire, "the message at \(lsn.text) is not valid UTF-8 text", hint: hint)
         }

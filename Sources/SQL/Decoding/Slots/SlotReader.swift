@@ -128,6 +128,11 @@ final class SlotReader {
     return false
   }
 
+  /// Passes an event to the consumer's plugin. Throws 55000 if the plugin finds that the slot is lost.
+  func encode(_ event: DecodedEvent, with plugin: any OutputPlugin, emit: OutputPlugin.Emit) throws {
+    try reportingLoss { try plugin.encode(event, emit: emit) }
+  }
+
   private func reportingLoss<Result>(_ body: () throws -> Result) throws -> Result {
     do { return try body() } catch let loss as SlotLoss {
       // A session that has lost its lock may have been overtaken by the slot's next consumer.

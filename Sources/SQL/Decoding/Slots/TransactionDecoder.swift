@@ -83,13 +83,10 @@ final class TransactionDecoder {
       beginLSN: lastLSN, commitLSN: previous + (count - Self.commitLength), endLSN: end.lsn,
       xid: Self.firstXID + UInt32(commit.timestamp.rawValue % UInt64(UInt32.max - Self.firstXID)),
       time: commit.time.microseconds - Microseconds.unixEpoch, catalog: catalog.snapshot,
-      catalogGeneration: catalog.generation)
+      catalogGeneration: catalog.generation, restored: effects.restored)
     let isSkipped = transaction.commitLSN < start
     recorded = commit.hasRecords && !isSkipped ? RecordedTransaction(commit, of: round, statement) : nil
     state = isSkipped ? .skipping : recorded.map(State.joining) ?? .begin
-    if !isSkipped, let table = effects.restored {
-      throw SlotLoss(cause: "Table \"\(table.name)\" was restored from a backup.")
-    }
   }
 
   /// The distance between the commit LSN and the end LSN.
