@@ -1441,9 +1441,12 @@ paths:
         required: true
         content:
           application/json:
-            schema: {type: object, additionalProperties: false, required: [lost], properties: {lost: *nodes}}
+            schema: {type: object, additionalProperties: false, properties: {lost: *nodes, generation: *text}}
             example: {lost: "n2,n3"}
-      responses: {<<: *adminErrors, "202": {description: "The plan, which is now being executed.", content: *recovery}}
+      responses:
+        <<: *adminErrors
+        "200": {description: The cluster has reached `generation` already., content: *recovery}
+        "202": {description: "The plan, which is now being executed.", content: *recovery}
 
   /v1/settings:
     parameters: *common

@@ -10,7 +10,7 @@
   @inlinable package var description: String { "t\(rawValue)" }
 }
 
-/// The number of times that a cluster has recovered from losing its majority. It is stored in the upper bits of terms,
+/// A number that rises when a cluster recovers from losing its majority, or is restored. It is stored in the upper bits of terms,
 /// and is therefore as durable as they are.
 @usableFromInline package struct Generation: Hashable, Comparable, Sendable, CustomStringConvertible {
   @usableFromInline package var rawValue: UInt8
@@ -22,6 +22,8 @@
   @inlinable package static var zero: Generation { Generation(0) }
   /// The last generation whose timestamps fit in 18 digits.
   @inlinable package static var last: Generation { Generation(200) }
+  /// The first generation of a new history. A recovery adds one, so a larger step shows that the data was restored.
+  @inlinable package var ofNextHistory: Generation { Generation(UInt8(clamping: Int(rawValue) + 2)) }
   @inlinable package var firstTerm: Term { Term(UInt64(rawValue) << 32) }
   @inlinable package var description: String { String(rawValue) }
   @inlinable package static func < (a: Generation, b: Generation) -> Bool { a.rawValue < b.rawValue }

@@ -213,6 +213,8 @@ extension Problem {
       "The changes after this cursor are not available, because \(reason). Start again with `snapshot=true`.")
   }
 
+  package static let cursorOfOtherHistory = cursorTooOld(
+    because: "the cluster was restored, or has recovered from the loss of its majority, since then")
   package static let droppedChangesAreGone = cursorTooOld(because: "a table was dropped and its changes were removed")
 
   package static func subscriptionNotFound(_ name: String) -> Problem {

@@ -132,8 +132,8 @@ package enum Operation: Equatable, Sendable {
   /// Asks the driver of one node, or those of all nodes, for a report.
   indirect case diagnostics(DiagnosticRequest)
   /// Recovers the cluster without the `lost` nodes, even though they were a majority. With nil, only returns the
-  /// recovery plan.
-  case recover(lost: [NodeID]?)
+  /// recovery plan. With a `generation`, no node may be lost, and the cluster begins a new history in that generation.
+  case recover(lost: [NodeID]?, generation: Generation? = nil)
 
   /// The largest count of `takeTimestamps`.
   package static let timestampsMax = 1 << 18

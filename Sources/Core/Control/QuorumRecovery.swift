@@ -41,17 +41,32 @@ package final class QuorumRecovery {
   }
 
   /// Returns the reply to `Operation.recover`, given the statuses collected from the nodes.
-  package func recover(without lost: [NodeID]?, heard: [NodeStatus]) -> Reply {
+  package func recover(without lost: [NodeID]?, into generation: Generation?, heard: [NodeStatus]) -> Reply {
     if let fault = lane.fault { return Reply(.failed(fault.text)) }
     if lane.isDraining { return Reply(.draining(leader: nil)) }
     do throws(Problem) {
       let linked = peerSet.peers.filter(\.isOpen).map(\.node)
       let plan = try RecoveryPlan(lane: lane, replicaSet: replicaSet, heard: heard, linked: linked)
+      if let generation { return try beginHistory(in: generation, plan) }
       guard let lost else { return Reply(outcome: .result, body: plan.json) }
       try plan.check(lost: lost)
       beginRecovery(plan.generation, plan.survivors)
       return Reply(outcome: .started, body: plan.json)
     } catch { return Reply(error) }
+  }
+
+  /// Recovers with all nodes, which loses nothing and changes only the system shard (Docs/Decisions/0316). It can be repeated.
+  private func beginHistory(in wanted: Generation, _ plan: RecoveryPlan) throws(Problem) -> Reply {
+    do throws(Rejection) { try lane.catalog.require(.fourth, for: "A new history") } catch {
+      throw Problem(error, of: .recover(lost: [], generation: wanted))
+    }
+    if lane.catalog.rejectsClientWrites { throw .standby(lane.catalog.link) }
+    guard lane.generation < wanted else { return Reply(outcome: .result, body: plan.json) }
+    var plan = plan
+    plan.generation = wanted
+    try plan.checkNothingIsLost()
+    beginRecovery(plan.generation, plan.survivors)
+    return Reply(outcome: .started, body: plan.json)
   }
 
   package func beginRecovery(_ generation: Generation, _ survivors: [Member]) {

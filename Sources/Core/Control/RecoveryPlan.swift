@@ -19,7 +19,7 @@ struct RecoveryPlan {
   }
 
   /// The generation that the recovery would start.
-  let generation: Generation
+  var generation: Generation
   let survivors: [Member]
   /// The lost nodes, in ascending order.
   let lost: [NodeID]
@@ -84,6 +84,20 @@ struct RecoveryPlan {
       guard let leader = status.replicas.compactMap(\.leader?.host).first(where: lost.contains) else { continue }
       throw Problem(.conflict, "\(status.node) was just in contact with \(leader). Stop \(leader) permanently first.")
     }
+    try checkGeneration()
+  }
+
+  /// Throws unless every member of every shard takes part.
+  func checkNothingIsLost() throws(Problem) {
+    guard lost.isEmpty else {
+      throw Problem(
+        .notReady,
+        "A new history needs all nodes, but \(lost) did not respond as healthy members. Start or remove them.")
+    }
+    try checkGeneration()
+  }
+
+  private func checkGeneration() throws(Problem) {
     guard generation <= .last else {
       throw Problem(
         .tooLarge, "A cluster can be recovered at most \(Generation.last) times. Export it with `fscluster dump`.")

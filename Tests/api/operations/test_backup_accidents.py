@@ -3,13 +3,14 @@
 import datetime
 import json
 import pathlib
+import shutil
 import struct
 import subprocess
 import tempfile
 import unittest
 
 import postgres
-from client import Client, Connections
+from client import Client, Connections, Problem, retrying
 from cluster import FSCLUSTER, Cluster, free_ports
 from test_backup import flipped, replaced
 from test_changes import Feed
@@ -41,10 +42,11 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 
 
 class Site:
-    """A cluster of one node."""
+    """A running cluster, by default of one node. `variables` are for the environment of n1."""
 
-    def __init__(self, case, variables=None):
-        self.cluster = Cluster("site", ports=free_ports(1))
+    def __init__(self, case, variables=None, count=1):
+        self.nodes = range(1, count + 1)
+        self.cluster = Cluster("site", ports=free_ports(count))
         case.addCleanup(self.cluster.destroy, keep=False)
         self.cluster.settings[1] = variables or {}
         connections = Connections(self.cluster)
@@ -53,8 +55,8 @@ class Site:
         self.start()
 
     def start(self):
-        self.cluster.start(1)
-        self.cluster.wait_ready(1)
+        self.cluster.start(*self.nodes)
+        self.cluster.wait_ready(*self.nodes)
 
     def run(self, *arguments):
         return subprocess.run([FSCLUSTER, *map(str, arguments), "--directory", self.cluster.path], capture_output=True, text=True, timeout=300)
@@ -211,3 +213,55 @@ class DamagedBackup(DamageCase):
         newest = self.back_up(self.site)
         self.site.cluster.wait(lambda: self.offline("prune", "--keep", "1s").returncode == 0, "an intact full backup has taken its place")
         self.assertEqual(json.loads(self.offline("list", "--json").stdout)["backups"], newest)
+
+
+class NewHistory(AccidentCase):
+    def token(self, site):
+        """Returns a fencing token: the epoch of a new lease, and the etag of a row that is attached to it."""
+        lease = retrying(site.client.call, "POST", "/v1/leases", {"ttl": "1h"}).json
+        written = site.client.using({"fs-lease": lease["id"]}).on("t").row("PUT", lease["id"], {"v": 0})
+        return lease["epoch"], int(written.headers["etag"].strip('"'))
+
+    def assert_is_new_history(self, site, earlier):
+        """The etag of the earlier token also serves as a cursor."""
+        later = self.token(site)
+        self.assertGreater(later[0], earlier[0])
+        self.assertGreater(later[1], earlier[1])
+        for path in "changes", "watch":
+            with self.assertRaises(Problem) as raised:
+                site.client.call("GET", f"/v1/{path}?table=t&follow=false&after={earlier[1]}")
+            self.assertEqual(raised.exception.code, "cursor-too-old")
+        return later
+
+    def test_each_restore_of_a_backup_begins_one(self):
+        site = Site(self)
+        site.create_table()
+        self.token(site)
+        for number, count in enumerate([3, 1]):
+            self.backups = self.directory / f"backups-{number}"
+            self.back_up(site)
+            earlier = self.token(site)
+            site = Site(self, count=count)
+            site.fscluster("restore", self.backups)
+            self.assert_is_new_history(site, earlier)
+
+    def test_nodes_that_were_restored_from_copies_begin_one(self):
+        site = Site(self, count=3)
+        site.create_table()
+        self.token(site)
+        folders = [pathlib.Path(site.cluster.path, f"n{node}", "data") for node in site.nodes]
+        site.cluster.kill_all()
+        for number, folder in enumerate(folders):
+            subprocess.run(["cp", "-a", "--sparse=always", folder, self.directory / str(number)], check=True)
+        site.start()
+        earlier = self.token(site)
+        site.cluster.kill_all()
+        for number, folder in enumerate(folders):
+            shutil.rmtree(folder)
+            shutil.move(self.directory / str(number), folder)
+            for file in folder.glob("**/peers"):
+                file.unlink()
+        site.start()
+        self.assertEqual(site.fscluster("recover", "--new-history", "--yes", "--json").stdout.strip(), '{"generation":2}')
+        self.assert_is_new_history(site, earlier)
+        self.assertEqual(site.sql("select count(*) from t"), [(3,)])

@@ -6,12 +6,14 @@ import FSSchema
 ///
 ///     tenure          empty                 written by the keeper
 ///     clock           the lease clock       written by the keeper
+///     epoch           a `FencingEpoch`      written by the keeper, from cluster version 4 on
 ///     lease/ID        a `ClientLeaseRecord` written by the keeper, and deleted by a session once it has ended
 ///     count/ID, list/ID/ROW, row/ROW        the attached rows, which only sessions and restores read and write
 package enum ClientLeaseTable {
   package static let name = KeyValueTable.leasesName
   package static let tenureKey = "tenure"
   package static let clockKey = "clock"
+  package static let epochKey = "epoch"
   package static let leasePrefix = "lease/"
   package static let claimPrefix = "row/"
   /// The position of the byte in a `LeaseClaim` that says whether it has been restored.

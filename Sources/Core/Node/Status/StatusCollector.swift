@@ -103,8 +103,8 @@ final class StatusCollector {
     statusRounds.removeAll { $0.waiting.isEmpty || $0.deadline <= lane.now }
     for round in finished {
       guard let request = router.requests[round.handle] else { continue }
-      if case .recover(let lost) = request.operation {
-        router.finish(round.handle, quorumRecovery.recover(without: lost, heard: round.heard))
+      if case .recover(let lost, let generation) = request.operation {
+        router.finish(round.handle, quorumRecovery.recover(without: lost, into: generation, heard: round.heard))
         continue
       }
       let view = ClusterView(

@@ -296,7 +296,7 @@ package final class ChangeFeeds {
     surveyShards(run) { [self] map in
       if let problem = gap(before: run.cursor) { return run.fail(problem) }
       guard Generation(of: after) >= lane.appliedGeneration else {
-        return run.fail(.cursorTooOld(because: "the cluster has recovered from the loss of its majority since then"))
+        return run.fail(.cursorOfOtherHistory)
       }
       let spans = changedSpans(of: run.cursor, in: map)
       let limit = settings.retainedBytesMax
@@ -351,7 +351,7 @@ package final class ChangeFeeds {
         return run.fail(Problem(.invalidArgument, "The cursor \(after) is in the future. It may be another cluster's."))
       }
       guard Generation(of: after) == Generation(of: latest) else {
-        return run.fail(.cursorTooOld(because: "the cluster has recovered from the loss of its majority since then"))
+        return run.fail(.cursorOfOtherHistory)
       }
       if !run.cursor.follows, run.cursor.end == nil { run.cursor.end = latest }
       let present = TimeMark(latest, lane.wallTime)

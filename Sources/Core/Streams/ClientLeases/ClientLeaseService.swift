@@ -6,7 +6,7 @@ import FSTables
 /// Runs a `LeaseKeeper` while this lane leads the shard with the leases of clients (Docs/Decisions/0222).
 ///
 /// A *tenure* lasts while nobody else can have written a lease that has not ended. It therefore ends with the leader's term, when
-/// the table moves to another shard, when the cluster stops being the primary, and around a restore.
+/// the table moves to another shard, when the cluster stops being the primary, around a restore, and with the cluster's generation.
 ///
 /// Invariant: the writes of a keeper are proposed only in its tenure. A later leader that has acknowledged renewals from memory thus
 /// never applies an earlier one's decision that the lease was silent or has expired.
@@ -17,6 +17,7 @@ package final class ClientLeaseService {
     let shard: ShardID
     let term: Term
     let linkEpoch: UInt64
+    let generation: Generation
     let isRestoring: Bool
   }
 
@@ -78,7 +79,7 @@ package final class ClientLeaseService {
     else { return nil }
     return Conditions(
       table: table.id, shard: replica.shard, term: replica.raft.term, linkEpoch: lane.catalog.linkEpoch,
-      isRestoring: lane.catalog.table(named: Catalog.restoreMarker) != nil)
+      generation: lane.appliedGeneration, isRestoring: lane.catalog.table(named: Catalog.restoreMarker) != nil)
   }
 
   /// Ends and begins tenures as necessary. Returns the keeper, if this lane has one now.
@@ -90,9 +91,12 @@ package final class ClientLeaseService {
     guard let led, let found else { return nil }
     lastTenure += 1
     let tenure = ClientLeaseTenure(shard: found.shard, term: found.term, number: lastTenure)
+    // A restore has yet to write the epoch of its backup.
+    let writesEpoch = lane.catalog.clusterVersion >= .fourth && !found.isRestoring
+    let log = LeaseLog(
+      lane: lane, client: client, table: led.table, tenure: tenure, generation: writesEpoch ? found.generation : nil)
     let keeper = LeaseKeeper(
-      lane: lane, router: router, replica: led.replica,
-      log: LeaseLog(lane: lane, client: client, table: led.table, tenure: tenure), epoch: lane.catalog.link?.term ?? 0)
+      lane: lane, router: router, replica: led.replica, log: log, linkTerm: lane.catalog.link?.term ?? 0)
     current = (found, keeper)
     lane.tasks.soon(keeper.load)
     setTimer(at: lane.now + LeaseLedger.tick)

@@ -30,11 +30,13 @@ final class LeaseKeeper {
   private let router: RequestRouter
   private let replica: Replica
   let log: LeaseLog
-  private let epoch: UInt64
+  private let linkTerm: UInt64
   private let startedAt: Instant
 
   /// Nil until the stored leases are loaded.
   private(set) var ledger: LeaseLedger?
+  /// The epoch of fencing tokens. It is known once the ledger is.
+  private var epoch: UInt64 = 0
   /// The lease clock at `startedAt`, and its last value in the log.
   private var clockAtStart = Instant.zero
   private var loggedClock = Instant.zero
@@ -58,12 +60,12 @@ final class LeaseKeeper {
   private static let failuresWhenStuck = 10
   private static let reportedLeasesMax = 20
 
-  init(lane: Lane, router: RequestRouter, replica: Replica, log: LeaseLog, epoch: UInt64) {
+  init(lane: Lane, router: RequestRouter, replica: Replica, log: LeaseLog, linkTerm: UInt64) {
     self.lane = lane
     self.router = router
     self.replica = replica
     self.log = log
-    self.epoch = epoch
+    self.linkTerm = linkTerm
     startedAt = lane.now
   }
 
@@ -87,6 +89,7 @@ final class LeaseKeeper {
   private func open(_ contents: LeaseLog.Contents) {
     clockAtStart = contents.clock
     loggedClock = contents.clock
+    epoch = contents.epoch.base + linkTerm
     let ledger = LeaseLedger(epoch: epoch, startingAt: clockAtStart)
     self.ledger = ledger
     for (id, record) in contents.leases {

@@ -12,6 +12,7 @@ struct LeaseLog {
   /// What earlier tenures have left.
   struct Contents {
     var clock = Instant.zero
+    var epoch = FencingEpoch.initial
     var leases: [(id: ClientLeaseID, record: ClientLeaseRecord)] = []
   }
 
@@ -19,6 +20,8 @@ struct LeaseLog {
   let client: ShardClient
   let table: Table
   let tenure: ClientLeaseTenure
+  /// The generation to record in the `FencingEpoch`. Nil if that row must not be written.
+  let generation: Generation?
 
   private static let callTime = Nanoseconds.seconds(5)
   private static let pageRows = 1_000
@@ -48,7 +51,7 @@ struct LeaseLog {
 
   /// Makes a linearizable read. If the tenure still lasts afterwards, no other one had begun at the time of this call.
   func confirmLeadership(then done: @escaping ShardClient.Completion) {
-    readClock { result in
+    read(ClientLeaseTable.clockKey) { result in
       if case .failure(let problem) = result { done(problem) } else { done(nil) }
     }
   }
@@ -57,25 +60,52 @@ struct LeaseLog {
   func load(then done: @escaping (Result<Contents, Problem>) -> Void) {
     put([(ClientLeaseTable.tenureKey, [])]) { problem in
       if let problem { return done(.failure(problem)) }
-      readClock { result in
+      read(ClientLeaseTable.clockKey) { result in
         switch result {
         case .failure(let problem): done(.failure(problem))
-        case .success(let clock):
-          let start = prefix + ClientLeaseTable.leasePrefix.utf8
-          scan(KeyRange(lower: start, upper: prefixEnd(start)), into: Loading(Contents(clock: clock)), then: done)
+        case .success(let text): load(clock: Instant(nanoseconds: text.flatMap { UInt64($0) } ?? 0), then: done)
         }
       }
     }
   }
 
-  private func readClock(then done: @escaping (Result<Instant, Problem>) -> Void) {
-    let request = ShardRequest(reader, .get([prefix + Self.encoded(ClientLeaseTable.clockKey)], at: nil))
+  private func load(clock: Instant, then done: @escaping (Result<Contents, Problem>) -> Void) {
+    updateEpoch { result in
+      switch result {
+      case .failure(let problem): done(.failure(problem))
+      case .success(let epoch):
+        let start = prefix + ClientLeaseTable.leasePrefix.utf8
+        let loading = Loading(Contents(clock: clock, epoch: epoch))
+        scan(KeyRange(lower: start, upper: prefixEnd(start)), into: loading, then: done)
+      }
+    }
+  }
+
+  /// Returns the epoch of this tenure once it is durable.
+  private func updateEpoch(then done: @escaping (Result<FencingEpoch, Problem>) -> Void) {
+    read(ClientLeaseTable.epochKey) { result in
+      switch result {
+      case .failure(let problem): done(.failure(problem))
+      case .success(let text):
+        let stored = text.flatMap(FencingEpoch.init(value:)) ?? .initial
+        guard let generation, generation != stored.generation else { return done(.success(stored)) }
+        let epoch = stored.continued(
+          in: generation, wallMilliseconds: UInt64(clamping: lane.wallTime.microseconds / 1_000))
+        put([(ClientLeaseTable.epochKey, epoch.value)]) { problem in
+          done(problem.map { .failure($0) } ?? .success(epoch))
+        }
+      }
+    }
+  }
+
+  /// Returns the value of a row as text, or nil if there is no such row.
+  private func read(_ key: String, then done: @escaping (Result<String?, Problem>) -> Void) {
+    let request = ShardRequest(reader, .get([prefix + Self.encoded(key)], at: nil))
     client.send(request, until: deadline) { result in
       guard case .success(.rows(let states, _)) = result else {
         return done(.failure(client.problem(result, for: request)))
       }
-      let text = states.first?.row.map { String(decoding: KeyValueTable.value(in: $0), as: UTF8.self) }
-      done(.success(Instant(nanoseconds: text.flatMap { UInt64($0) } ?? 0)))
+      done(.success(states.first?.row.map { String(decoding: KeyValueTable.value(in: $0), as: UTF8.self) }))
     }
   }
 

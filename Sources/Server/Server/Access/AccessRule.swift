@@ -94,6 +94,8 @@ extension Operation {
     case .listSubscriptions(let name?): return .subscription(name, or: AccessRule.subscriptionObservers)
     case .subscription(.acknowledge(let name, _)), .subscription(.drop(let name)):
       return .subscription(name, or: [.administration])
+    // A new history is part of a restore.
+    case .recover(_, .some): return .superuser
     case .revoke, .setNode, .removeNode, .changeMembers, .job, .transferLeadership, .recover, .link(.pause),
       .link(.switchOver), .link(.promote), .link(.failover(.setSequenceMargin)), .link(.failover(.disable)), .upgrade,
       .settings:

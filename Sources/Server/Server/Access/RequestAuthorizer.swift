@@ -281,7 +281,7 @@ extension Route {
   /// Whether the request changes the cluster outside any transaction.
   fileprivate func isClusterOperation(isRead: Bool) -> Bool {
     switch self {
-    case .operation(.renewSnapshot), .operation(.subscription(.acknowledge)), .operation(.recover(lost: nil)): false
+    case .operation(.renewSnapshot), .operation(.subscription(.acknowledge)), .operation(.recover(nil, _)): false
     case .operation(.feed(.subscribe)), .operation(.recover): true
     case .operation(let operation): operation.isWrite && ![.tables, .login].contains(operation.rule(in: nil))
     case .certificates, .encryption, .faults: !isRead

@@ -51,13 +51,21 @@ enum MemberRoutes {
     return Router.bodiless(head, target, .changeMembers(.cancel))
   }
 
-  /// `GET /v1/recovery` returns the recovery plan, and `POST` with `{"lost":"n2,n3"}` executes it.
+  /// `GET /v1/recovery` returns the recovery plan, and `POST` with `{"lost":"n2,n3"}` executes it. With `{"generation":"2"}`, it
+  /// begins a new history.
   static func recovery(_ head: RequestHead, _ target: Target) -> Route {
     if head.method == .get || head.method == .head { return Router.bodiless(head, target, .recover(lost: nil)) }
     guard head.method == .post else { return Router.notAllowed("GET, HEAD, POST") }
     if let problem = Router.checkJSONCall(head, target) { return .rejected(problem) }
     do throws(Problem) {
-      guard let lost = try FlatObject(head.body, names: ["lost"])["lost"] else {
+      let fields = try FlatObject(head.body, names: ["lost", "generation"])
+      if let text = fields["generation"] {
+        guard fields["lost"] == nil, let number = UInt8(text), Generation(number) <= .last else {
+          throw Problem(.invalidArgument, "`generation` must be a number up to \(Generation.last), without `lost`.")
+        }
+        return .operation(.recover(lost: [], generation: Generation(number)))
+      }
+      guard let lost = fields["lost"] else {
         throw Problem(
           .invalidArgument, "`lost` must list the permanently lost nodes, as shown by GET /v1/recovery.")
       }

@@ -113,9 +113,11 @@ package final class Restorer {
     if let definitions, let restore = objectRestore(state) {
       outcome = try run(restore, definitions, plan, from: state, isNew: earlier == nil)
     } else {
+      var historyWarnings: [String] = []
       if earlier == nil {
         if try clusterRestore(plan, state).keepsCatalog() { state.keepsCatalog = true }
         try clusterRestore(plan, state).checkTarget(marker: marker.name)
+        if request.object == nil { historyWarnings = try beginHistory(after: plan) }
         try marker.create()
       }
       try marker.save(state)
@@ -123,10 +125,17 @@ package final class Restorer {
         // The settings come first, because they decide where the rows are placed.
         let warnings = try SavedSettings.restore(request.object == nil ? plan.settings : [:], to: cluster)
         let loaded = try clusterRestore(plan, state).run(loader, from: state, user: user)
-        return (loaded.tables, warnings + loaded.warnings)
+        return (loaded.tables, historyWarnings + warnings + loaded.warnings)
       }
     }
     return (plan, outcome)
+  }
+
+  /// The earlier cluster has continued after the restored point, at least until its newest backup.
+  private func beginHistory(after plan: RestorePlan) throws -> [String] {
+    let newest = try archive.entries().reversed().lazy.compactMap { try? self.archive.manifest($0.id) }.first
+    let timestamp = max(plan.timestamp, newest?.through.timestamp ?? 0)
+    return try NewHistory(cluster).begin(afterTimestamp: timestamp).map { [$0] } ?? []
   }
 
   /// Discards what an interrupted restore has written. An object of SQL that it has already published remains.

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FSAdmin
+import FSBackup
 import FileStoreClient
 import Glibc
 
@@ -11,6 +12,8 @@ struct Recover: ParsableCommand {
       Continues with the surviving nodes. First start every node that can be started, because each may have writes \
       that the others lack. The lost nodes must never run again: together they still form a quorum, and they stop only \
       when they reach a survivor. If the command is interrupted, run it again.
+
+      After all nodes were restored from copies of their disks, run it with --new-history. That loses nothing.
       """)
 
   @Flag(help: "Show the lost nodes and the writes at risk, without changing anything.") var plan = false
@@ -18,13 +21,26 @@ struct Recover: ParsableCommand {
     help: ArgumentHelp(
       "The permanently lost nodes, separated by commas. Required with --yes.", valueName: "nodes"))
   var lost: String?
+  @Flag(help: "With all nodes: raise timestamps and fencing tokens, and end all change feeds and replication slots.")
+  var newHistory = false
+  @Option(
+    help: ArgumentHelp(
+      "With --new-history: the highest generation that an earlier cluster with this data has reached.",
+      valueName: "number"))
+  var afterGeneration: UInt8?
   @Flag(help: "Do not ask for confirmation.") var yes = false
   @Flag(help: "Print the plan, or the report, as JSON.") var json = false
   @OptionGroup var connection: ConnectionOptions
 
   private static let timeoutSeconds = 60.0
 
+  func validate() throws {
+    if newHistory, plan || lost != nil { throw ValidationError("--new-history takes neither --plan nor --lost.") }
+    if !newHistory, afterGeneration != nil { throw ValidationError("--after-generation requires --new-history.") }
+  }
+
   func run() throws(CommandError) {
+    if newHistory { return try beginHistory() }
     let members = try Members(connection.clientConfiguration())
     let planned = try RecoveryReport(members.sendToLeader(.get, RecoveryReport.path))
     if plan { return show(planned) }
@@ -40,6 +56,19 @@ struct Recover: ParsableCommand {
       _ = try NodeRemoval(members: members, directory: connection.place.localDirectory()).finish(node)
     }
     Console.note("The cluster is available again (generation \(report.generation)). Add nodes with `fscluster join`.")
+  }
+
+  private func beginHistory() throws(CommandError) {
+    let cluster = try Cluster(connection.clientConfiguration())
+    if !yes {
+      let danger = "a new history ends all change feeds, replication slots and chains of backups"
+      try Console.confirm(by: "yes", "Type yes to confirm: \(danger).", orThrow: .usage(danger, next: "Pass --yes."))
+    }
+    let generation = try NewHistory(cluster).begin(afterGeneration: afterGeneration ?? 0)
+    Console.out(
+      json
+        ? Console.json(["generation": generation])
+        : "The cluster has begun a new history (generation \(generation)). Take a full backup to a new destination.")
   }
 
   private func show(_ report: RecoveryReport) {
