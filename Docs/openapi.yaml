@@ -1762,7 +1762,7 @@ paths:
                              most_sessions: {type: object}, failing_subscriptions: *diagnosticList, contained_traps: *diagnosticList,
                              most_sql_memory: {type: object}, stalls: *diagnosticList, failing_expiry: *diagnosticList, stuck_leases: *diagnosticList,
                              apply_delays: *diagnosticList,
-                             lost_consumers: *diagnosticList, failing_logins: *diagnosticList,
+                             lost_consumers: *diagnosticList, failed_backups: *diagnosticList, failing_logins: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
 

@@ -299,11 +299,29 @@ groups:
         expr: >-
           time() - (fscluster_backup_newest_timestamp_seconds
           or kube_cronjob_status_last_successful_time{cronjob="filestore-backup"}) > 3 * 3600
+          or max without (instance) (filestore_backup_age_seconds{kind="backup"}) > 3 * 3600
         for: 15m
         labels: {severity: critical}
         annotations:
           summary: 'The newest backup is {{ $value | humanizeDuration }} old.'
           runbook_url: Docs/Operating/Runbooks.md#filestorebackuptooold
+
+      - alert: FileStoreBackupDamaged
+        expr: max without (instance) (filestore_backups_failed{kind=~"verification|rehearsal"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'The last {{ $labels.kind }} of the backups has failed.'
+          runbook_url: Docs/Operating/Runbooks.md#filestorebackupdamaged
+
+      - alert: FileStoreBackupNotVerified
+        expr: >-
+          max without (instance, kind) (filestore_backup_age_seconds{kind="verification"}) > 3 * 86400
+          or max without (instance) (filestore_backups_unverified) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: 'No backup of the last three days is known to be good.'
+          runbook_url: Docs/Operating/Runbooks.md#filestorebackupnotverified
 
       # Only the leader of the system shard reports lost consumers, so these rules drop the label `instance`.
       - alert: FileStoreBackupGap

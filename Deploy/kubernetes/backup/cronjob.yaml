@@ -36,7 +36,7 @@ spec:
                 - |
                   fscluster backup prune "$BACKUP_DESTINATION" --keep "${BACKUP_KEEP:-30d}" || true
                   exec fscluster backup create "$BACKUP_DESTINATION" --incremental --full-every "${BACKUP_FULL_EVERY:-7d}" \
-                    --certificate /etc/filestore/admin.pem --key /etc/filestore/admin.key
+                    --verify-every "${BACKUP_VERIFY_EVERY:-1d}" --certificate /etc/filestore/admin.pem --key /etc/filestore/admin.key
               env:
                 - {name: FS_ENDPOINTS, value: "https://filestore:7101"}
                 - {name: FS_CA, value: /etc/filestore/nodes.pem}

@@ -39,6 +39,7 @@
 // - *Part*: one shard's prepare in a commit that takes one replication round. (`ParallelCommit/`)
 // - *Lane lease*: shows that a lane is alive, and so keeps its sessions' advisory locks valid. (`LaneLeases/`)
 // - *Replica rule*: the number of replicas of a database or a table, as the scheduler sees it. (`ReplicaCounts/`)
+// - *Backup result*: how the last backup, verification or rehearsal of a destination has ended. (`Backups/`)
 // - *Pointer*: refers to a value of SQL that is stored outside its row. (`LargeValues/`)
 //
 // Docs/Internals/Formats-tables.md documents the byte layouts, and golden tests fail when they change.

@@ -18,6 +18,7 @@ import FSPrimitives
 /// - Rows/, Export/, Shards/ and Transactions/: the parts of the commands that work on data.
 /// - Status/ and Diagnostics/: the status report, and the commands `doctor`, `top`, `profile` and `debug-bundle`.
 /// - Check/: the command `check`, and its stored result.
+/// - Rehearsal/: the command `backup rehearse`, and its scratch node.
 /// - Locks/: the command `lock`.
 /// - Settings/: the commands for the cluster settings.
 /// - Datacenters/ and Upgrades/: the commands for a standby, a witness and a rolling upgrade.

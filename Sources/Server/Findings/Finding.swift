@@ -14,6 +14,7 @@ package struct Finding: Encodable, Equatable {
     case oldSnapshot = "old-snapshot"
     case laggingConsumer = "lagging-consumer"
     case lostConsumer = "lost-consumer"
+    case failedBackup = "failed-backup"
     case subscription
     case expiry
     case stuckLease = "stuck-lease"

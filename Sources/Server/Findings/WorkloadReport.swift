@@ -99,6 +99,7 @@ package struct WorkloadReport: Decodable {
   var failingSubscriptions: [FailingSubscription]?
   var failingExpiry: [FailingExpiry]?
   var lostConsumers: [LostConsumer]?
+  var failedBackups: [FailedBackup]?
   var stuckLeases: [StuckLease]?
   var applyDelays: [DelayedReplica]?
   var containedTraps: [ContainedTraps]?

@@ -10,6 +10,7 @@ package struct WorkloadRules {
   private let subscriptions: [Finding]
   private let expiry: [FailingExpiry]
   private let lost: [LostConsumer]
+  private let backups: [FailedBackup]
   private let leases: [StuckLease]
   private let delays: [Finding]
   private let traps: [Finding]
@@ -24,6 +25,8 @@ package struct WorkloadRules {
     expiry = reports.flatMap { $0.failingExpiry ?? [] }
     // A former leader may still list them too.
     lost = reports.compactMap { $0.lostConsumers }.first ?? []
+    // Every node lists them, but the leader is up to date.
+    backups = (reports.first { $0.node == $0.leader } ?? reports.first)?.failedBackups ?? []
     leases = reports.flatMap { $0.stuckLeases ?? [] }
     delays = DelayedReplica.findings(in: reports)
     let traps = reports.flatMap { report in (report.containedTraps ?? []).map { $0.finding(on: report.node) } }
@@ -34,6 +37,7 @@ package struct WorkloadRules {
   package var findings: [Finding] {
     let byRule: [[Finding]] = [
       lost.filter { $0.isBackup }.map { $0.finding }, lost.filter { !$0.isBackup }.map { $0.finding },
+      backups.map { $0.finding },
       delays, locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.reachedShares,
       limits.nearLimits,
       limits.largeDatabases, limits.nearlyFullDisks, subscriptions, expiry.map { $0.finding },

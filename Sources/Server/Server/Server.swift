@@ -55,6 +55,7 @@
 // - Watches/: connects the watches of keys to their clients and to the other lanes. `WatchHub`, in Node, serves them.
 // - Console/: serves the files of the web console.
 // - Failover/: the requests of automatic failover.
+// - Backups/: the route and the metrics for the results of backups.
 // - Restore/: the routes that `fscluster restore` calls.
 //
 // # Invariants
@@ -602,6 +603,7 @@ package final class Server {
       nodeMetrics.addAudit(&page)
       sql.reports.addProcessMetrics(to: &page)
       VersionMetrics(node: node).addVersions(&page)
+      BackupResultMetrics(catalog: node.catalog, now: node.wallTime).add(to: &page)
       process.addProcess(&page)
       certificates.addMetrics(to: &page)
     }

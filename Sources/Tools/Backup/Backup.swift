@@ -13,6 +13,7 @@
 // - Format/: the envelope of a file, its records, and manifests.
 // - Storage/: directories and S3.
 // - Times/: the mapping from times to timestamps.
+// - Results/: what the cluster records about its backups.
 // - Restore/: the restore of a cluster, or of single objects of SQL.
 //
 // # Invariants

@@ -65,6 +65,16 @@ extension BackupArchive {
     }
   }
 
+  /// Returns the problem, if any, that a restore of the latest point from the newest full backup would meet. `survey` is from `verify`.
+  package func problemOfLatestChain(in survey: Survey) throws -> BackupError? {
+    do {
+      let needed = Set(try latestChain().files.map(\.name))
+      return survey.problems.first { $0.damagedFile.map(needed.contains) ?? false }
+    } catch let error as BackupError where error.breaksChain {
+      return error
+    }
+  }
+
   /// What `prune` removes, and why it keeps more than it was asked to.
   package struct Pruning {
     /// Oldest first.

@@ -14,13 +14,22 @@ package final class BackupWriter {
     var followSeconds: UInt64?
     /// The age of the last full backup at which an incremental run takes a new one.
     var fullEverySeconds: UInt64?
+    /// The age of the last verified point at which the latest chain is verified again. A new full backup is verified at once.
+    var verifyEverySeconds: UInt64?
 
-    package init(isIncremental: Bool = false, followSeconds: UInt64? = nil, fullEverySeconds: UInt64? = nil) {
+    package init(
+      isIncremental: Bool = false, followSeconds: UInt64? = nil, fullEverySeconds: UInt64? = nil,
+      verifyEverySeconds: UInt64? = nil
+    ) {
       self.isIncremental = isIncremental
       self.followSeconds = followSeconds
       self.fullEverySeconds = fullEverySeconds
+      self.verifyEverySeconds = verifyEverySeconds
     }
   }
+
+  /// The backup has succeeded, and the failure of its verification is recorded.
+  private struct FailedVerification: Error { var problem: BackupError }
 
   /// How often a full backup starts again because a table was dropped.
   private static let attemptsMax = 3
@@ -31,22 +40,43 @@ package final class BackupWriter {
   private let report: (Manifest) throws -> Void
   /// The newest complete backup, unless it is damaged.
   private var newest: Manifest?
+  private var recorder: ResultRecorder
+  /// The time of the last point that was verified. Nil if there is none, or if a verification has failed since.
+  private var verifiedTime: Int64?
 
   /// `report` is called for each completed backup.
   package init(
     _ cluster: Cluster, _ archive: BackupArchive, _ settings: Settings, report: @escaping (Manifest) throws -> Void
   ) {
     (self.cluster, self.archive, self.settings, self.report) = (cluster, archive, settings, report)
+    recorder = ResultRecorder(cluster, bookmark: Self.firstBookmark(for: archive))
   }
 
   package func run() throws {
+    do { try write() } catch let failure as FailedVerification {
+      throw failure.problem
+    } catch {
+      switch error as? BackupError {
+      case .locked?, .interrupted?: break
+      default: recorder.recordFailure(of: .backup, error)
+      }
+      throw error
+    }
+  }
+
+  private func write() throws {
     let info = try cluster.decode(ClusterInfo.self, "/v1/cluster")
     try Self.checkShards(info)
-    try cluster.supportedClusterVersion()
+    let version = try cluster.supportedClusterVersion()
     if archive.keys.isEmpty, try cluster.isEncrypted() { throw BackupError.clusterIsEncrypted }
     try archive.storage.holdLock()
     defer { archive.storage.releaseLock() }
     let source = try inspect(info)
+    recorder = ResultRecorder(cluster, bookmark: source.subscription)
+    if settings.verifyEverySeconds != nil {
+      // Without a record, each run would read the whole chain. It then verifies only when it has taken a full backup.
+      verifiedTime = try version >= .fourth ? recorder.lastVerified() : newest?.through.time
+    }
     if let interrupted = try cleanUp(resuming: source) {
       try takeFull(of: source, resuming: interrupted)
     } else if settings.isIncremental, let newest, !isFullDue(at: Int64(Date().timeIntervalSince1970 * 1e6)),
@@ -56,12 +86,60 @@ package final class BackupWriter {
     } else {
       try takeFull(of: source)
     }
+    try verifyIfDue(source)
     while let seconds = settings.followSeconds, let start = newest, !Interruption.isRequested {
       try continuing(source) {
-        try archiver(after: start).follow(intervalSeconds: Double(seconds)) { isFullDue(at: $0.time) }
-        if !Interruption.isRequested { try takeFull(of: source) }
+        var pausesToVerify = false
+        try archiver(after: start).follow(intervalSeconds: Double(seconds)) { point in
+          if isFullDue(at: point.time) { return true }
+          pausesToVerify = isVerificationDue
+          return pausesToVerify
+        }
+        if !Interruption.isRequested, !pausesToVerify { try takeFull(of: source) }
       }
+      try verifyIfDue(source)
     }
+  }
+
+  private var isVerificationDue: Bool {
+    guard let seconds = settings.verifyEverySeconds, let newest else { return false }
+    guard let verifiedTime else { return true }
+    // The recorded time may be from a clock that was ahead.
+    let hasNewFull = verifiedTime < newest.fullTime && newest.fullTime <= newest.through.time
+    return hasNewFull || abs(newest.through.time - verifiedTime) >= Int64(seconds) * 1_000_000
+  }
+
+  /// Replaces a damaged chain if full backups are automatic. Throws if the latest chain is damaged in the end.
+  private func verifyIfDue(_ source: Manifest.Source) throws {
+    guard isVerificationDue, var problem = try verify() else { return }
+    if settings.fullEverySeconds != nil {
+      Console.note("warning: \(problem.commandError.message); taking a full backup")
+      try takeFull(of: source)
+      guard let remaining = try verify() else { return }
+      problem = remaining
+    }
+    throw FailedVerification(problem: problem)
+  }
+
+  /// Reads the latest chain, and records the result. Returns the damage that it has found. A signal ends it without a result.
+  private func verify() throws -> BackupError? {
+    guard let point = newest?.through else { return nil }
+    do {
+      try archive.verifyLatestChain {
+        if Interruption.isRequested { throw BackupError.interrupted }
+        try archive.storage.holdLock()
+      }
+    } catch BackupError.interrupted {
+      return nil
+    } catch let problem as BackupError where problem.breaksChain {
+      verifiedTime = nil
+      recorder.recordFailure(of: .verification, problem)
+      return problem
+    }
+    verifiedTime = point.time
+    recorder.recordSuccess(of: .verification, through: point)
+    Console.note("verified the backups up to \(point)")
+    return nil
   }
 
   /// A backup needs every shard. A quorum can return while the requests are retried, but lost rows cannot.
@@ -115,9 +193,12 @@ package final class BackupWriter {
       if isNewest { newest = manifest }
       return manifest.cluster
     }
-    // The name is not random, so a run that fails before its first manifest leaves nothing that the next one does not use.
-    let hash = Hex.encode(sha256(Array(archive.storage.location.utf8)).prefix(6))
-    return Manifest.Source(id: info.id, name: info.name, subscription: "backup-" + hash)
+    return Manifest.Source(id: info.id, name: info.name, subscription: Self.firstBookmark(for: archive))
+  }
+
+  /// The name is not random, so a run that fails before its first manifest leaves nothing that the next one does not use.
+  private static func firstBookmark(for archive: BackupArchive) -> String {
+    "backup-" + Hex.encode(sha256(Array(archive.storage.location.utf8)).prefix(6))
   }
 
   /// Removes the incomplete backups, except for a full backup that can be resumed.
@@ -189,6 +270,7 @@ package final class BackupWriter {
 
   private func committed(_ manifest: Manifest) throws {
     newest = manifest
+    recorder.recordSuccess(of: .backup, through: manifest.through)
     try report(manifest)
   }
 }

@@ -6,7 +6,7 @@ import Synchronization
 package enum Interruption {
   private static let flag = Atomic(false)
 
-  static var isRequested: Bool { flag.load(ordering: .relaxed) }
+  package static var isRequested: Bool { flag.load(ordering: .relaxed) }
 
   package static func install() {
     // The handler must not be the one to initialize the flag.

@@ -70,6 +70,8 @@ import Testing
         [8, 100, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 1, 0x62]
       ),
       (.acknowledge(name: "a", Timestamp(2)), [3, 1, 0x61, 2, 0, 0, 0, 0, 0, 0, 0]), (.drop(name: "a"), [4, 1, 0x61]),
+      (.recordBackup(name: "a", .backup, .succeeded(through: 2)), [31, 1, 0x61, 1, 1, 2, 0, 0, 0, 0, 0, 0, 0]),
+      (.recordBackup(name: "a", .rehearsal, .failed("b")), [31, 1, 0x61, 3, 2, 1, 0x62]),
       (.retain(TableID(100)), [5, 100, 0, 0, 0]), (.release(TableID(100)), [6, 100, 0, 0, 0]),
     ]
     for (command, golden) in commands {

@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import unittest
 
+import marks
 import postgres
 from client import Client, Connections, Problem, retrying
 from cluster import FSCLUSTER, Cluster, free_ports
@@ -141,6 +142,7 @@ class WrongClock(AccidentCase):
         self.site.fscluster("restore", self.backups, "--table", "t", "--as", "u", "--to", time)
         self.assertEqual(self.site.value("u"), 2)
 
+    @marks.full
     def test_a_time_that_the_clock_has_shown_twice_is_rejected(self):
         # The whole history is moved into the past, where the restoring machine's clock cannot tell which times are wrong.
         self.shift_clock(-1800)
@@ -196,7 +198,7 @@ class DamagedBackup(DamageCase):
     def test_a_restore_falls_back_to_the_older_full_backup(self):
         index, catalog, manifest = self.file_of(".t_v_idx"), self.file_of(".catalog"), self.backups / f"{self.full}.manifest"
         for number, (file, content) in enumerate([(index, flipped(index)), (index, None), (catalog, flipped(catalog)), (manifest, b"")]):
-            with self.subTest(file=file.name, content=content), replaced(file, content):
+            with self.subTest(number), replaced(file, content):
                 done = self.site.fscluster("restore", self.backups, "--table", "t", "--as", f"u{number}")
                 self.assertRegex(done.stderr, f"warning: {file.name} is (damaged|missing).* Full backup 00000001-")
                 self.assertEqual(self.site.sql(f"select * from u{number} order by k"), self.ROWS)
@@ -204,7 +206,7 @@ class DamagedBackup(DamageCase):
 
     def test_prune_keeps_the_last_good_backup(self):
         self.damage()
-        self.site.cluster.wait(lambda: self.offline("prune", "--keep", "1s").returncode == 1, "prune has examined the damaged backup", 20)
+        self.site.cluster.wait(lambda: self.offline("prune", "--keep", "1s").returncode == 1, "prune has examined the damaged backup")
         self.assertRegex(self.offline("prune", "--keep", "1s").stderr, "older backups were kept, because .* is damaged")
         target = Site(self)
         target.fscluster("restore", self.backups)
@@ -213,6 +215,70 @@ class DamagedBackup(DamageCase):
         newest = self.back_up(self.site)
         self.site.cluster.wait(lambda: self.offline("prune", "--keep", "1s").returncode == 0, "an intact full backup has taken its place")
         self.assertEqual(json.loads(self.offline("list", "--json").stdout)["backups"], newest)
+
+
+class Results(DamageCase):
+    def results(self):
+        """Returns whether each kind has a good point, and its failure."""
+        recorded = json.loads(self.site.fscluster("status", "--json").stdout)["backups"]
+        return {one["kind"]: ("time" in one, one.get("failure")) for one in recorded}
+
+    def metric(self, name):
+        return self.site.cluster.metric(1, f"filestore_{name}")
+
+    def test_the_cluster_knows_its_last_good_backup(self):
+        self.assertIn("Backups: last good none, newest ", self.site.fscluster("status").stdout)
+        self.assertEqual(self.metric("backups_unverified"), 1)
+        self.site.fscluster("backup", "verify", self.backups)
+        self.assertEqual(self.results(), {"backup": (True, None), "verification": (True, None)})
+        self.assertEqual(self.metric("backups_unverified"), 0)
+
+        self.damage()
+        self.assertEqual(self.site.run("backup", "verify", self.backups).returncode, 1)
+        self.site.cluster.kill_all()
+        self.site.start()
+        status = self.site.fscluster("status").stdout
+        self.assertRegex(status, r"The last verification .* has failed: .* is damaged")
+        self.assertRegex(status, r"Backups: last good [\d.]+ .* old, newest")
+        self.assertEqual(self.metric('backups_failed{kind="verification"}'), 1)
+
+        bookmark = self.site.client.call("GET", "/v1/bookmarks").json["bookmarks"][0]["name"]
+        self.site.sql("create role ann login")
+        stranger = self.site.client.using({"authorization": f"Bearer {self.site.cluster.make_token('ann')}"})
+        with self.assertRaisesRegex(Problem, "fs_backup"):
+            stranger.call("PUT", f"/v1/bookmarks/{bookmark}/verification", {"time": "1"})
+        self.site.client.call("DELETE", f"/v1/bookmarks/{bookmark}")
+        self.assertEqual((self.results(), self.metric('backups_failed{kind="verification"}')), ({}, 0))
+
+    @marks.full
+    def test_a_schedule_replaces_a_damaged_chain(self):
+        self.damage()
+        failed = self.site.run("backup", "create", self.backups, "--incremental", "--verify-every", "1d")
+        self.assertEqual(failed.returncode, 1)
+        self.assertRegex(failed.stderr, "is damaged")
+        self.assertRegex(str(self.results()), r"'backup': \(True, None\), 'verification': \(False, '.* is damaged")
+        schedule = ["--incremental", "--full-every", "7d", "--verify-every", "1d"]
+        self.assertIn("full", [one["kind"] for one in self.back_up(self.site, *schedule)])
+        self.assertEqual(self.results()["verification"], (True, None))
+        self.assertNotIn("verified", self.site.fscluster("backup", "create", self.backups, *schedule).stderr)
+
+        with replaced(sorted(self.backups.glob("*.manifest"))[-1], b""):
+            self.assertEqual(self.site.run("backup", "create", self.backups, *schedule).returncode, 1)
+        self.assertRegex(self.results()["backup"][1], "manifest is damaged")
+
+    @marks.full
+    def test_a_rehearsal_restores_and_checks(self):
+        scratch = self.directory / "scratch"
+        scratch.mkdir()
+        done = self.site.fscluster("backup", "rehearse", self.backups, "--scratch", scratch, "--json")
+        self.assertEqual(json.loads(done.stdout)["timestamp"], json.loads(self.offline("list", "--json").stdout)["backups"][-1]["timestamp"])
+        self.assertIn("restored 1 table", done.stderr)
+        self.assertEqual(self.results()["rehearsal"], (True, None))
+        file = sorted(self.backups.glob("*.data"))[-1]
+        file.write_bytes(flipped(file))
+        self.assertEqual(self.site.run("backup", "rehearse", self.backups, "--scratch", scratch).returncode, 1)
+        self.assertRegex(self.results()["rehearsal"][1], "`fscluster restore` did not succeed")
+        self.assertEqual(list(scratch.iterdir()), [])
 
 
 class NewHistory(AccidentCase):
@@ -233,6 +299,7 @@ class NewHistory(AccidentCase):
             self.assertEqual(raised.exception.code, "cursor-too-old")
         return later
 
+    @marks.full
     def test_each_restore_of_a_backup_begins_one(self):
         site = Site(self)
         site.create_table()
@@ -245,6 +312,7 @@ class NewHistory(AccidentCase):
             site.fscluster("restore", self.backups)
             self.assert_is_new_history(site, earlier)
 
+    @marks.full
     def test_nodes_that_were_restored_from_copies_begin_one(self):
         site = Site(self, count=3)
         site.create_table()

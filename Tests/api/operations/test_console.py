@@ -312,6 +312,8 @@ class Pages(SignedIn):
         sql("update people set name = name")
         self.assertNotEqual(back_up()["cursor"], first["cursor"])
         self.assertEqual(browser.texts("[aria-label=Destinations] td:first-child"), [first["name"]])
+        subprocess.run([FSCLUSTER, "backup", "verify", f"{cluster.directory}/backups", "--directory", cluster.path], check=True, capture_output=True)
+        browser.wait_for("[aria-label=Destinations] td:nth-child(3)", "s")
         browser.click(f"[aria-label='Drop {first['name']}']")
         browser.click("dialog[open] button", "Drop bookmark")
         browser.wait_for("h3", "No backups")

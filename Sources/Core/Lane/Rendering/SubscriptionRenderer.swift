@@ -15,7 +15,8 @@ package struct SubscriptionRenderer {
     case (.tooMany, _):
       return Reply(Problem(.tooLarge, "The limit of \(Subscription.countMax) bookmarks is reached. Drop one."))
     case (.exists, .create(let name, _, _)): return Reply(.subscriptionExists(name))
-    case (.notFound, .acknowledge(let name, _)), (.notFound, .drop(let name)), (.notFound, .move(let name, _)):
+    case (.notFound, .acknowledge(let name, _)), (.notFound, .drop(let name)), (.notFound, .move(let name, _)),
+      (.notFound, .recordBackup(let name, _, _)):
       return Reply(.subscriptionNotFound(name))
     case (.cursorInFuture, _):
       return Reply(Problem(.invalidArgument, "The cursor is in the future. Use the timestamp of a checkpoint."))

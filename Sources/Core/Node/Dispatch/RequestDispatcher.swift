@@ -145,6 +145,7 @@ final class RequestDispatcher {
     case .clientLease(let call): try clientLeases.encode(call, for: replica)
     case .subscription(let command):
       if case .renew(_, _, _, .some) = command { try catalog.require(.fourth, for: "The owner of a feed's bookmark") }
+      if case .recordBackup = command { try catalog.require(.fourth, for: "The result of a backup") }
       try retention.admit(command)
       lane.commands.subscription(command)
     case .replicaRule(let command):

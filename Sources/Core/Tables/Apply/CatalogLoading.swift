@@ -150,6 +150,7 @@ extension Catalog {
       return clusterVersion = version
     }
     if let lease = LaneLease(settingName: name, value: value) { return set(lease) }
+    if let result = BackupResult(settingName: name, value: value) { return set(result) }
     if let command = SettingCommand(rowName: name, json: value) { return set(command) }
     if let rule = ReplicaRule(settingName: name, value: value) {
       return apply(ReplicaRuleCommand(rule.subject, count: rule.count))

@@ -496,6 +496,7 @@ extension Catalog {
     case .closed(let id): close(id)
     case .subscriptionSet(let subscription): set(subscription)
     case .subscriptionRemoved(let name): removeSubscription(named: name)
+    case .backupResultSet(let result): set(result)
     case .laneLeaseSet(let lease): set(lease)
     case .laneLeaseExpired(let id): removeLaneLease(id)
     case .clusterVersionSet(let version): clusterVersion = version

@@ -51,6 +51,7 @@ struct Staging {
     case firstTableSet(TableID, Generation)
     indirect case subscriptionSet(Subscription)
     case subscriptionRemoved(String)
+    indirect case backupResultSet(BackupResult)
     case changeHorizonSet(Timestamp)
     case laneLeaseSet(LaneLease)
     case laneLeaseExpired(Timestamp)

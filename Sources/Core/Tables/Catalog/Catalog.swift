@@ -20,6 +20,7 @@ import FSStore
     var joins: [JoinRecord] = []
     var replicaRules = SortedMap<ReplicaRule.Subject, ReplicaRule>()
     var subscriptions: [Subscription] = []
+    var backupResults: [BackupResult] = []
     @exclusivity(unchecked) var retained: [TableID] = []
     var changeHorizon = Timestamp.zero
     var link: LinkRecord?
@@ -42,6 +43,7 @@ import FSStore
       tables = other.tables
       byLineage = other.byLineage
       replicaRules = other.replicaRules
+      backupResults = other.backupResults
       (placements, dropping, revoked) = (other.placements, other.dropping, other.revoked)
       (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
       (subscriptions, retained, changeHorizon) = (other.subscriptions, other.retained, other.changeHorizon)
@@ -106,6 +108,11 @@ import FSStore
   package private(set) var subscriptions: [Subscription] {
     get { parts.subscriptions }
     _modify { ensureUnique(); yield &parts.subscriptions }
+  }
+  /// Sorted by bookmark and kind. Changing one does not increment `generation`.
+  package private(set) var backupResults: [BackupResult] {
+    get { parts.backupResults }
+    _modify { ensureUnique(); yield &parts.backupResults }
   }
   /// Sorted by ID. Changing one does not increment `generation`.
   package private(set) var laneLeases: [LaneLease] {
@@ -318,6 +325,15 @@ import FSStore
   mutating func removeSubscription(named name: String) {
     if subscription(named: name)?.databaseWithAllTables != nil { generation += 1 }
     subscriptions.removeAll { Name($0.name) == Name(name) }
+    backupResults.removeAll { Name($0.bookmark) == Name(name) }
+  }
+
+  /// Adds a result, in place of any of the same bookmark and kind.
+  mutating func set(_ result: BackupResult) {
+    let key = (Name(result.bookmark), result.kind.rawValue)
+    backupResults.removeAll { (Name($0.bookmark), $0.kind.rawValue) == key }
+    let index = backupResults.partition { (Name($0.bookmark), $0.kind.rawValue) > key }
+    backupResults.insert(result, at: index)
   }
 
   /// Adds a lease, in place of any with the same ID.

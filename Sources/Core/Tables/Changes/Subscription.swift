@@ -107,6 +107,7 @@ extension Subscription {
 ///     1 | table 4 | sized name | sized owner        2 | table 4 | position 8 | period 4        3 | sized name | cursor 8
 ///     4 | sized name                                5 | table 4                                6 | table 4
 ///     7 | table 4 | sized name                      8 | table 4 | position 8 | period 4 | sized owner
+///     31 | sized name | kind 1 | outcome
 ///
 /// Table 0 stands for all tables, and position 0 for none.
 package enum SubscriptionCommand: Equatable, Sendable {
@@ -126,6 +127,8 @@ package enum SubscriptionCommand: Equatable, Sendable {
   case release(TableID)
   /// Starts dropping a table whose `TableLock` has committed at this timestamp. It can be repeated.
   case replace(TableID, at: Timestamp)
+  /// Updates a `BackupResult` of the subscription. It needs cluster version 4.
+  case recordBackup(name: String, BackupResult.Kind, BackupResult.Outcome)
 
   package func encode(into writer: inout ByteWriter) {
     func write(_ tag: UInt8, _ table: TableID?) {
@@ -157,6 +160,11 @@ package enum SubscriptionCommand: Equatable, Sendable {
     case .replace(let table, let timestamp):
       write(77, table)
       writer.writeTimestamp(timestamp)
+    case .recordBackup(let name, let kind, let outcome):
+      writer.write(UInt8(31))
+      writer.writeSized(name)
+      writer.write(kind.rawValue)
+      outcome.encode(into: &writer)
     }
   }
 
@@ -188,6 +196,12 @@ package enum SubscriptionCommand: Equatable, Sendable {
       self = .renew(
         table: try table(), position: try reader.readTimestamp(), period: try reader.read(),
         owner: try reader.readText(limit: TableLimits.pinOwnerBytesMax))
+    case 31:
+      let name = try name()
+      guard let kind = BackupResult.Kind(rawValue: try reader.read()) else {
+        throw .invalid("an unknown kind of result")
+      }
+      self = .recordBackup(name: name, kind, try BackupResult.Outcome(from: &reader))
     case 77:
       guard let table = try table(), let timestamp = try reader.readTimestamp() else { throw .truncated }
       self = .replace(table, at: timestamp)

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSStore
 
-/// The system shard's commands for subscriptions. They own the list of subscriptions and the change horizon.
+/// The system shard's commands for subscriptions. They own the list of subscriptions, their backups' results and the change horizon.
 ///
 /// A table's changes are in its shards, so a table that a subscription covers is not removed when it is dropped:
 ///
@@ -44,6 +44,14 @@ struct SubscriptionCommands {
       guard area.catalog.placement(table)?.state == .ready else { return .tableNotFound }
       return try stage(
         Subscription(name: name, table: table, owner: owner, createdAt: version, cursor: version), version)
+    case .recordBackup(let name, let kind, let outcome):
+      guard area.catalog.subscription(named: name) != nil else { return .subscription(.notFound) }
+      var result =
+        area.catalog.backupResults(of: name).first { $0.kind == kind } ?? BackupResult(bookmark: name, kind: kind)
+      result.apply(outcome)
+      try systemRows.stagePut(SystemTables.settings, result.key, [.json(result.json)], version)
+      area.stage(.backupResultSet(result))
+      return .subscription(.done)
     case .retain(let table): return try retain(table, version)
     case .replace(let table, let timestamp): return try tableCommands.dropReplacedTable(table, at: timestamp, version)
     case .release(let table):
@@ -87,6 +95,9 @@ struct SubscriptionCommands {
   func removeSubscriptions(where isDue: (Subscription) -> Bool, _ version: Timestamp) throws(PrepareFailure) {
     for subscription in area.catalog.subscriptions where isDue(subscription) {
       try systemRows.stageDelete(SystemTables.subscriptions, subscription.key, version)
+      for result in area.catalog.backupResults(of: subscription.name) {
+        try systemRows.stageDelete(SystemTables.settings, result.key, version)
+      }
       area.stage(.subscriptionRemoved(subscription.name))
     }
   }

@@ -1,5 +1,6 @@
 import FSAPI
 import FSAdmin
+import FSBackup
 import FSFindings
 
 /// The state of a cluster, and its text form for `fscluster status`.
@@ -19,6 +20,8 @@ struct StatusReport {
   var warnings = WarningList()
   /// Nil if it could not be read.
   var check: StoredCheck?
+  /// Likewise.
+  var backups: RecordedBackups?
 
   /// Returns the summary or, if `verbose` is set, all problems, nodes and replicas.
   func lines(verbose: Bool = false) -> [String] {
@@ -110,6 +113,7 @@ struct StatusReport {
     }
     if found > 0 { result.append("Scrub: damage found \(found), rewritten \(rewritten).") }
     if let line = check?.summary(at: .now) { result.append(line) }
+    if let line = backups?.summary(at: BackupPoint.currentTime) { result.append(line) }
     return result
   }
 

@@ -88,7 +88,7 @@ extension Operation {
     case .listJobs, .link(.status), .upgrade(.status), .settings(change: nil): return .monitoring
     case .diagnostics(let request): return request.kind == .metrics ? .monitoring : .superuser
     case .listSnapshots: return .roles([.monitor, .backup])
-    case .pinSnapshot, .renewSnapshot: return .backup
+    case .pinSnapshot, .renewSnapshot, .subscription(.recordBackup): return .backup
     case .releaseSnapshot: return .roles([.backup, .administration])
     case .listSubscriptions(nil): return .roles([.changes, .monitor])
     case .listSubscriptions(let name?): return .subscription(name, or: AccessRule.subscriptionObservers)

@@ -282,6 +282,7 @@ extension Route {
   fileprivate func isClusterOperation(isRead: Bool) -> Bool {
     switch self {
     case .operation(.renewSnapshot), .operation(.subscription(.acknowledge)), .operation(.recover(nil, _)): false
+    case .operation(.subscription(.recordBackup)): false
     case .operation(.feed(.subscribe)), .operation(.recover): true
     case .operation(let operation): operation.isWrite && ![.tables, .login].contains(operation.rule(in: nil))
     case .certificates, .encryption, .faults: !isRead

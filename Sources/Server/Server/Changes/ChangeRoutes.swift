@@ -53,7 +53,11 @@ enum ChangeRoutes {
         return Router.bodiless(head, target, .listSubscriptions(name: nil))
       case 2: return Router.notAllowed("GET, HEAD, POST")
       case 3: return try one(head, target)
-      default: throw Problem(.notFound, "The path of a bookmark is /v1/bookmarks/NAME.")
+      default:
+        guard target.count == 4, let kind = BackupResult.Kind(name: target[3].text) else {
+          throw Problem(.notFound, "The path of a bookmark is /v1/bookmarks/NAME.")
+        }
+        return try BackupRoutes.result(kind, head, target)
       }
     } catch { return .rejected(error) }
   }

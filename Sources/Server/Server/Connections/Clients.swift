@@ -111,7 +111,7 @@ package final class Clients {
       lanes: lanes, counters: counters, availability: availability, connections: connections, replies: replies,
       console: console, sql: sql)
     let dispatcher = RouteDispatcher(
-      clock: clock, log: log, authenticator: parts.authenticator, access: access,
+      node: parts.node, clock: clock, log: log, authenticator: parts.authenticator, access: access,
       identities: identities, authorizer: authorizer, replies: replies, submitter: submitter,
       laneRequests: laneRequests, scans: scans, watches: watches, feeds: feeds, keyWatches: keyWatches, sql: sql,
       joins: joins, replication: replication, certificates: certificates, doctor: doctor,

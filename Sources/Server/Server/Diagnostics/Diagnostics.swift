@@ -97,6 +97,11 @@ final class Diagnostics {
     if case let failing = clients.failingSubscriptions, !failing.isEmpty { json.add("failing_subscriptions", failing) }
     if case let failing = clients.failingExpiry, !failing.isEmpty { json.add("failing_expiry", failing) }
     if case let lost = clients.lostConsumers, !lost.isEmpty { json.add("lost_consumers", lost) }
+    if node.settings.me.node.isHost, case let failed = node.catalog.backupResults.filter({ $0.failure != nil }),
+      !failed.isEmpty
+    {
+      json.add("failed_backups", failed.prefix(20).map(\.json))
+    }
     if case let stuck = node.stuckClientLeases, !stuck.isEmpty { json.add("stuck_leases", stuck) }
     if case let delays = applyDelays.json, !delays.isEmpty { json.add("apply_delays", delays) }
     if case let traps = clients.containedTraps, !traps.isEmpty { json.add("contained_traps", traps) }

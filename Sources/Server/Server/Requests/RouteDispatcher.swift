@@ -12,6 +12,7 @@ import FSTransport
 /// An operation goes to the node through `RequestSubmitter`, and every other route to the handler of its feature. A request that does
 /// not authenticate as a client's may still be one of a joining node or of a linked cluster.
 final class RouteDispatcher {
+  private let node: Node
   private let clock: TurnClock
   private let log: ThrottledLog
   private let authenticator: Authenticator
@@ -37,13 +38,14 @@ final class RouteDispatcher {
   private let allowsFaults: Bool
 
   init(
-    clock: TurnClock, log: ThrottledLog, authenticator: Authenticator, access: AccessControl,
+    node: Node, clock: TurnClock, log: ThrottledLog, authenticator: Authenticator, access: AccessControl,
     identities: CredentialChecker, authorizer: RequestAuthorizer, replies: ReplyWriter, submitter: RequestSubmitter,
     laneRequests: LaneRequests, scans: ScanHandler, watches: ShardWatchHandler, feeds: FeedHandler,
     keyWatches: KeyWatchHandler, sql: any SQLHandlers, joins: JoinHandler, replication: ReplicationHandler,
     certificates: CertificateHandler, doctor: DoctorHandler, encryption: EncryptionHandler, probes: ProbeHandler,
     names: NameService, allowsFaults: Bool
   ) {
+    self.node = node
     self.clock = clock
     self.log = log
     self.authenticator = authenticator
@@ -191,6 +193,12 @@ final class RouteDispatcher {
     case .operation(.listSubscriptions(nil)):
       submitter.submit(
         authorizer.subscriptionListing(view, connection), head, view.startedAt, handle, connection, session)
+    case .operation(.subscription(.recordBackup(let name, let kind, let outcome))):
+      let operation = Operation.subscription(.recordBackup(name: name, kind, outcome))
+      if let problem = BackupRoutes.rejection(of: operation, by: node.catalog) {
+        return replies.respond(problem, to: handle, session)
+      }
+      submitter.submit(operation, head, view.startedAt, handle, connection, session)
     case .operation(.listShards(let table)):
       names.submit(.listShards(table: table), head, view, handle, connection, session)
     case .operation(.job(let job)): names.submit(.job(job), head, view, handle, connection, session)

@@ -6,11 +6,11 @@ import FoundationEssentials
 /// `fscluster backup`: creates and maintains backups.
 struct BackupCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "backup", abstract: "Create, list, verify or prune backups.",
+    commandName: "backup", abstract: "Create, list, verify, rehearse or prune backups.",
     discussion: """
       Backups are stored in a directory or in S3. For S3, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, \
       and AWS_ENDPOINT_URL for a store other than Amazon's. See Docs/Operating/Backup.md.
-      """, subcommands: [Create.self, List.self, Contents.self, Verify.self, Prune.self])
+      """, subcommands: [Create.self, List.self, Contents.self, Verify.self, RehearseCommand.self, Prune.self])
 
   /// One backup in the commands' output.
   private struct Line: Encodable {
@@ -106,6 +106,11 @@ struct BackupCommand: ParsableCommand {
         valueName: "time"))
     var fullEvery: String?
     @Option(
+      help: ArgumentHelp(
+        "Read the newest full backup and all later ones when it is new, or when they were last read this long ago.",
+        valueName: "time"))
+    var verifyEvery: String?
+    @Option(
       help: ArgumentHelp("Write the newest backup's time for Prometheus.", valueName: "file"), completion: .file())
     var metricsFile: String?
     @Flag(help: "Print each backup as a line of JSON.") var json = false
@@ -115,13 +120,18 @@ struct BackupCommand: ParsableCommand {
       if fullEvery != nil, !incremental, !follow {
         throw ValidationError("--full-every requires --incremental or --follow.")
       }
+      // Damage would otherwise end the backups.
+      if follow, verifyEvery != nil, fullEvery == nil {
+        throw ValidationError("--verify-every with --follow requires --full-every.")
+      }
     }
 
     func run() throws {
       try BackupError.reporting {
         let settings = BackupWriter.Settings(
           isIncremental: incremental || follow, followSeconds: follow ? try seconds(interval, of: "--interval") : nil,
-          fullEverySeconds: try fullEvery.map { try seconds($0, of: "--full-every") })
+          fullEverySeconds: try fullEvery.map { try seconds($0, of: "--full-every") },
+          verifyEverySeconds: try verifyEvery.map { try seconds($0, of: "--verify-every") })
         let (archive, cluster) = (try backups.open(), try Cluster(connection.clientConfiguration()))
         Interruption.install()
         try BackupWriter(cluster, archive, settings) { manifest in
@@ -171,14 +181,26 @@ struct BackupCommand: ParsableCommand {
 
   /// `fscluster backup verify LOCATION`
   struct Verify: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Read every file of the backups, and check it.")
+    static let configuration = CommandConfiguration(
+      abstract: "Read every file of the backups, and check it.",
+      discussion: "It needs no cluster. If it finds the cluster of the backups, it records the result there.")
 
     @OptionGroup var backups: BackupOptions
     @Flag(help: "Print the result as JSON.") var json = false
+    @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
       try BackupError.reporting {
-        let report = Report(try backups.open().verify())
+        let archive = try backups.open()
+        let survey = try archive.verify()
+        if let newest = survey.manifests.last, let recorder = connection.recorder(for: newest.cluster) {
+          if let problem = try archive.problemOfLatestChain(in: survey) {
+            recorder.recordFailure(of: .verification, problem)
+          } else {
+            recorder.recordSuccess(of: .verification, through: newest.through)
+          }
+        }
+        let report = Report(survey)
         let bytes = Pretty.bytes(UInt64(report.backups.reduce(0) { $0 + $1.bytes }))
         let summary = "read \(Pretty.count(report.backups.count, "backup")), \(bytes)"
         try report.print([summary], asJSON: json, location: backups.location)

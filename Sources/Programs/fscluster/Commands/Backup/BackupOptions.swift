@@ -41,3 +41,13 @@ struct BackupOptions: ParsableArguments {
     }
   }
 }
+
+extension ConnectionOptions {
+  /// Returns nil, after a note, unless these options lead to the cluster that the backups were taken from.
+  func recorder(for source: Manifest.Source) -> ResultRecorder? {
+    do throws(CommandError) { return try ResultRecorder(Cluster(clientConfiguration()), for: source) } catch {
+      Console.note("the result is not recorded in the cluster: \(error.message)")
+      return nil
+    }
+  }
+}

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FSAdmin
+import FSBackup
 import FSEncoding
 import FSFindings
 import FileStoreClient
@@ -55,15 +56,17 @@ struct Status: ParsableCommand {
     let warnings = WarningList.fetch(from: source.cluster, snapshotAgeSeconds: snapshotAgeSeconds)
     let liveness = Liveness.diagnose(list.nodes, responders: source.responders, directory: directory)
     let check = info.leader == nil ? nil : StoredCheck.fetch(from: source.cluster)
+    let backups = info.leader == nil ? nil : try? RecordedBackups(of: source.cluster, timeoutMilliseconds: 1000)
     let report = StatusReport(
       cluster: info, nodes: list.nodes, change: list.change, running: running, liveness: liveness, warnings: warnings,
-      check: check)
+      check: check, backups: backups)
     guard json else { return (report, report.lines(verbose: verbose).joined(separator: "\n")) }
     let parts = [
       "\"cluster\":\(String(decoding: about, as: UTF8.self))", "\"nodes\":\(Status.value("nodes", nodes) ?? "[]")",
       "\"change\":\(Status.value("change", nodes) ?? "null")", "\"placement\":\(running.map(Console.json) ?? "null")",
       "\"liveness\":\(Console.json(liveness))", "\"workload\":\(Console.json(warnings))",
       "\"check\":\(check.map(Console.json) ?? "null")",
+      "\"backups\":\(backups.map { Console.json($0.results) } ?? "null")",
     ]
     return (report, "{\(parts.joined(separator: ","))}")
   }
