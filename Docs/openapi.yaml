@@ -1441,9 +1441,12 @@ paths:
         required: true
         content:
           application/json:
-            schema: {type: object, additionalProperties: false, required: [lost], properties: {lost: *nodes}}
+            schema: {type: object, additionalProperties: false, properties: {lost: *nodes, generation: *text}}
             example: {lost: "n2,n3"}
-      responses: {<<: *adminErrors, "202": {description: "The plan, which is now being executed.", content: *recovery}}
+      responses:
+        <<: *adminErrors
+        "200": {description: The cluster has reached `generation` already., content: *recovery}
+        "202": {description: "The plan, which is now being executed.", content: *recovery}
 
   /v1/settings:
     parameters: *common
@@ -1759,7 +1762,7 @@ paths:
                              most_sessions: {type: object}, failing_subscriptions: *diagnosticList, contained_traps: *diagnosticList,
                              most_sql_memory: {type: object}, stalls: *diagnosticList, failing_expiry: *diagnosticList, stuck_leases: *diagnosticList,
                              apply_delays: *diagnosticList,
-                             lost_consumers: *diagnosticList, failing_logins: *diagnosticList,
+                             lost_consumers: *diagnosticList, failed_backups: *diagnosticList, failing_logins: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
 

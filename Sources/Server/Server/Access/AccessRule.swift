@@ -88,12 +88,14 @@ extension Operation {
     case .listJobs, .link(.status), .upgrade(.status), .settings(change: nil): return .monitoring
     case .diagnostics(let request): return request.kind == .metrics ? .monitoring : .superuser
     case .listSnapshots: return .roles([.monitor, .backup])
-    case .pinSnapshot, .renewSnapshot: return .backup
+    case .pinSnapshot, .renewSnapshot, .subscription(.recordBackup): return .backup
     case .releaseSnapshot: return .roles([.backup, .administration])
     case .listSubscriptions(nil): return .roles([.changes, .monitor])
     case .listSubscriptions(let name?): return .subscription(name, or: AccessRule.subscriptionObservers)
     case .subscription(.acknowledge(let name, _)), .subscription(.drop(let name)):
       return .subscription(name, or: [.administration])
+    // A new history is part of a restore.
+    case .recover(_, .some): return .superuser
     case .revoke, .setNode, .removeNode, .changeMembers, .job, .transferLeadership, .recover, .link(.pause),
       .link(.switchOver), .link(.promote), .link(.failover(.setSequenceMargin)), .link(.failover(.disable)), .upgrade,
       .settings:

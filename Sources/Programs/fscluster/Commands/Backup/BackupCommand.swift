@@ -6,11 +6,11 @@ import FoundationEssentials
 /// `fscluster backup`: creates and maintains backups.
 struct BackupCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "backup", abstract: "Create, list, verify or prune backups.",
+    commandName: "backup", abstract: "Create, list, verify, rehearse or prune backups.",
     discussion: """
       Backups are stored in a directory or in S3. For S3, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, \
       and AWS_ENDPOINT_URL for a store other than Amazon's. See Docs/Operating/Backup.md.
-      """, subcommands: [Create.self, List.self, Contents.self, Verify.self, Prune.self])
+      """, subcommands: [Create.self, List.self, Contents.self, Verify.self, RehearseCommand.self, Prune.self])
 
   /// One backup in the commands' output.
   private struct Line: Encodable {
@@ -38,15 +38,21 @@ struct BackupCommand: ParsableCommand {
   /// The result of `list` and `verify`.
   private struct Report: Encodable {
     struct Window: Encodable { var fromTimestamp, fromTime, toTimestamp, toTime: String }
+    struct Period: Encodable { var fromTime, toTime: String }
 
     var backups: [Line]
     var windows: [Window]
+    var ambiguous: [Period]
     var incomplete: [String]
     var problems: [String]
 
     init(_ survey: BackupArchive.Survey) {
       backups = survey.manifests.map(Line.init)
-      windows = RestorePlanner(manifests: survey.manifests).windows.map {
+      let planner = RestorePlanner(manifests: survey.manifests)
+      ambiguous = planner.ambiguousPeriods.map {
+        Period(fromTime: BackupPoint.text($0.lowerBound), toTime: BackupPoint.text($0.upperBound))
+      }
+      windows = planner.windows.map {
         Window(
           fromTimestamp: String($0.from.timestamp), fromTime: BackupPoint.text($0.from.time),
           toTimestamp: String($0.to.timestamp), toTime: BackupPoint.text($0.to.time))
@@ -60,7 +66,11 @@ struct BackupCommand: ParsableCommand {
         incomplete.map { "incomplete: backup \($0) is being written, or was interrupted" }
         + problems.map { "problem: " + $0 }
       let coverage = problems.isEmpty ? windows.map { "restorable: \($0.fromTime) to \($0.toTime)" } : []
-      (asJSON ? [Console.json(self)] : (backups.isEmpty ? [] : lines) + coverage + findings).forEach(Console.out)
+      let exceptions = ambiguous.map {
+        "ambiguous: \($0.fromTime) to \($0.toTime) can be restored only by timestamp, because a clock was wrong"
+      }
+      let text: [String] = (backups.isEmpty ? [] : lines) + coverage + exceptions + findings
+      (asJSON ? [Console.json(self)] : text).forEach(Console.out)
       guard problems.isEmpty else {
         throw CommandError.failed(
           "the backups have \(Pretty.count(problems.count, "problem"))",
@@ -96,6 +106,11 @@ struct BackupCommand: ParsableCommand {
         valueName: "time"))
     var fullEvery: String?
     @Option(
+      help: ArgumentHelp(
+        "Read the newest full backup and all later ones when it is new, or when they were last read this long ago.",
+        valueName: "time"))
+    var verifyEvery: String?
+    @Option(
       help: ArgumentHelp("Write the newest backup's time for Prometheus.", valueName: "file"), completion: .file())
     var metricsFile: String?
     @Flag(help: "Print each backup as a line of JSON.") var json = false
@@ -105,13 +120,18 @@ struct BackupCommand: ParsableCommand {
       if fullEvery != nil, !incremental, !follow {
         throw ValidationError("--full-every requires --incremental or --follow.")
       }
+      // Damage would otherwise end the backups.
+      if follow, verifyEvery != nil, fullEvery == nil {
+        throw ValidationError("--verify-every with --follow requires --full-every.")
+      }
     }
 
     func run() throws {
       try BackupError.reporting {
         let settings = BackupWriter.Settings(
           isIncremental: incremental || follow, followSeconds: follow ? try seconds(interval, of: "--interval") : nil,
-          fullEverySeconds: try fullEvery.map { try seconds($0, of: "--full-every") })
+          fullEverySeconds: try fullEvery.map { try seconds($0, of: "--full-every") },
+          verifyEverySeconds: try verifyEvery.map { try seconds($0, of: "--verify-every") })
         let (archive, cluster) = (try backups.open(), try Cluster(connection.clientConfiguration()))
         Interruption.install()
         try BackupWriter(cluster, archive, settings) { manifest in
@@ -161,14 +181,26 @@ struct BackupCommand: ParsableCommand {
 
   /// `fscluster backup verify LOCATION`
   struct Verify: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Read every file of the backups, and check it.")
+    static let configuration = CommandConfiguration(
+      abstract: "Read every file of the backups, and check it.",
+      discussion: "It needs no cluster. If it finds the cluster of the backups, it records the result there.")
 
     @OptionGroup var backups: BackupOptions
     @Flag(help: "Print the result as JSON.") var json = false
+    @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
       try BackupError.reporting {
-        let report = Report(try backups.open().verify())
+        let archive = try backups.open()
+        let survey = try archive.verify()
+        if let newest = survey.manifests.last, let recorder = connection.recorder(for: newest.cluster) {
+          if let problem = try archive.problemOfLatestChain(in: survey) {
+            recorder.recordFailure(of: .verification, problem)
+          } else {
+            recorder.recordSuccess(of: .verification, through: newest.through)
+          }
+        }
+        let report = Report(survey)
         let bytes = Pretty.bytes(UInt64(report.backups.reduce(0) { $0 + $1.bytes }))
         let summary = "read \(Pretty.count(report.backups.count, "backup")), \(bytes)"
         try report.print([summary], asJSON: json, location: backups.location)
@@ -180,7 +212,10 @@ struct BackupCommand: ParsableCommand {
   struct Prune: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Remove the backups that are not needed to restore a recent period.",
-      discussion: "The newest full backup and all later backups are always kept.")
+      discussion: """
+        Before it removes anything, it reads the full backup that takes the place of the older ones. If that is damaged, \
+        it keeps the older ones, and exits with 1.
+        """)
 
     @OptionGroup var backups: BackupOptions
     @Option(help: ArgumentHelp("The period that stays restorable, such as 30d.", valueName: "time")) var keep: String
@@ -190,7 +225,8 @@ struct BackupCommand: ParsableCommand {
       try BackupError.reporting {
         let start = Int64(Date().timeIntervalSince1970 * 1e6) - Int64(try seconds(keep, of: "--keep")) * 1_000_000
         let archive = try backups.open()
-        let obsolete = try archive.obsolete(before: start)
+        let pruning = try archive.pruning(before: start)
+        let obsolete = pruning.obsolete
         // If this is interrupted, each remaining incremental backup still has the backups that it continues.
         for entry in obsolete.reversed() { try archive.remove(entry) }
         let bytes = obsolete.flatMap(\.sizes.values).reduce(0, +)
@@ -198,6 +234,11 @@ struct BackupCommand: ParsableCommand {
           json
             ? Console.json(["removed": obsolete.count, "bytes": bytes])
             : "removed \(Pretty.count(obsolete.count, "backup")), \(Pretty.bytes(UInt64(bytes)))")
+        if let problem = pruning.problems.first {
+          throw CommandError.failed(
+            "older backups were kept, because \(problem.commandError.message)",
+            next: "Put back a copy of the file, or take a new full backup.")
+        }
       }
     }
   }
