@@ -66,10 +66,11 @@ extension Operation {
     case .changeMembers(let change):
       writer.write(UInt8(17))
       change.encode(into: &writer)
-    case .pinSnapshot(let owner, let milliseconds):
-      writer.write(UInt8(18))
+    case .pinSnapshot(let owner, let milliseconds, let past):
+      writer.write(UInt8(past == nil ? 18 : 118))
       writer.writeSized(owner)
       writer.writeVarint(UInt64(milliseconds))
+      if let past { writer.write(past.rawValue) }
     case .releaseSnapshot(let snapshot):
       writer.write(UInt8(19))
       writer.write(snapshot.rawValue)
@@ -210,11 +211,11 @@ extension Operation {
     case 15: self = .setNode(try NodeRecord(from: &reader))
     case 16: self = .removeNode(try reader.readNode())
     case 17: self = .changeMembers(try NodesChange(from: &reader))
-    case 18:
+    case let tag where tag == 18 || tag == 118:
       let owner = try reader.readText(limit: PeerLimits.textBytesMax)
       let milliseconds = try reader.readVarint()
       guard let time = UInt32(exactly: milliseconds) else { throw .invalid("duration exceeds the limit") }
-      self = .pinSnapshot(owner: owner, milliseconds: time)
+      self = .pinSnapshot(owner: owner, milliseconds: time, past: tag == 18 ? nil : Timestamp(try reader.read()))
     case 19: self = .releaseSnapshot(Timestamp(try reader.read()))
     case 29: self = .renewSnapshot(Timestamp(try reader.read()), milliseconds: try reader.read())
     case 20: self = .listSnapshots

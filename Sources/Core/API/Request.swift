@@ -114,7 +114,9 @@ package enum Operation: Equatable, Sendable {
   /// A join step by the holder of the token with this serial.
   indirect case join(token: String, JoinStep)
   /// Pins a snapshot of the latest version for `milliseconds`.
-  case pinSnapshot(owner: String, milliseconds: UInt32)
+  ///
+  /// With `past`, which needs cluster version 4, it pins that timestamp or prolongs its pin. What has been collected stays unreadable.
+  case pinSnapshot(owner: String, milliseconds: UInt32, past: Timestamp? = nil)
   /// Makes a pinned snapshot expire `milliseconds` from now.
   case renewSnapshot(Timestamp, milliseconds: UInt32)
   case releaseSnapshot(Timestamp)
@@ -260,7 +262,7 @@ package enum Operation: Equatable, Sendable {
     case .shard(let request): request.byteCount
     case .changes(let request): 4 * request.span.tables.count + 256
     case .setNode(let record): record.address.utf8.count + 64
-    case .pinSnapshot(let owner, _): owner.utf8.count + 64
+    case .pinSnapshot(let owner, _, _): owner.utf8.count + 64
     default: 64
     }
   }

@@ -8,10 +8,14 @@ package struct Retention: Sendable {
 
   /// Whether this node rejects writes for lack of disk space.
   package let isDiskFull: Bool
+  package let retirement: RetirementLimits
 
-  package init(_ catalog: Catalog = Catalog(), isDiskFull: Bool = false) {
+  package init(
+    _ catalog: Catalog = Catalog(), isDiskFull: Bool = false, retirement: RetirementLimits = RetirementLimits()
+  ) {
     self.catalog = catalog
     self.isDiskFull = isDiskFull
+    self.retirement = retirement
   }
 
   /// Sorted by name. It includes the temporary ones.

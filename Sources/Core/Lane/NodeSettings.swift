@@ -41,14 +41,17 @@ package struct NodeSettings: Sendable {
   package var storage = StorageProtection.plaintext
   /// The settings that the node's own configuration names, and that suit any machine.
   package var configured: [ConfiguredSetting] = []
-  /// How long replaced and deleted versions are retained at least. The leader's value applies. Zero, which is for tests,
-  /// retains none and must then be set on all nodes. Only read committed transactions work without the history.
+  /// How long replaced and deleted versions are retained, within `HistoryBudget`. The leader's value applies. Zero, which is for
+  /// tests, retains none and must then be set on all nodes. Only read committed transactions work without the history.
   package var historyRetention = Nanoseconds.zero
+  /// How many stored tables are kept for that time after they were dropped, truncated or rewritten.
+  package var retiredTablesMax = 0
   /// The period in which all data on disk is reread and verified. Zero disables scrubbing.
   package var scrubEvery = Nanoseconds.zero
-  /// How often a leader proposes an advance command while old versions are retained.
-  var advanceInterval: Nanoseconds { max(.seconds(1), Nanoseconds(historyRetention.rawValue / 8)) }
-  /// The same for the system shard, whose clock also times pins and temporary subscriptions. It lags by up to this much.
+  /// How often the leader of a quiet shard proposes an advance command while old versions are retained.
+  var advanceInterval: Nanoseconds { min(max(.seconds(1), Nanoseconds(historyRetention.rawValue / 8)), .seconds(30)) }
+  /// The same for a busy shard, and for the system shard while its clock times pins or temporary subscriptions. It lags by up
+  /// to this much.
   package var systemAdvanceInterval: Nanoseconds { min(advanceInterval, .seconds(2)) }
   /// The seed for election timeouts: random in the server, fixed in the simulator.
   package var seed: UInt64

@@ -42,6 +42,7 @@ extension Node {
   }
 
   package var settings: NodeSettings { _read { yield lane.settings } }
+  package func retirementLimits() -> RetirementLimits { historyBudget.retirementLimits() }
   /// Whether the log's start block is durable, which records this start of the node.
   package var isOpen: Bool { lane.isOpen }
   /// Whether `.closeRequested` has finished: the log is sealed, and everything that fit into it is durable.

@@ -75,6 +75,7 @@ package final class Node {
   let readAhead: CommandReadAhead
   let pacer: BulkPacer
   let applier: Applier
+  let historyBudget: HistoryBudget
   let historyGC: HistoryGC
   let transactions: Transactions
   let readIndexes: ReadIndexClient
@@ -166,8 +167,10 @@ package final class Node {
     applier = Applier(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, raftDriver: raftDriver,
       readPath: readPath, readAhead: readAhead)
+    historyBudget = HistoryBudget(lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet)
     historyGC = HistoryGC(
-      lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer, pacer: pacer)
+      lane: lane, spaceBudget: spaceBudget, budget: historyBudget, router: router, readPath: readPath,
+      proposer: proposer, pacer: pacer)
     transactions = Transactions(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
       renderer: renderer, router: router, readPath: readPath, directReads: directReads, proposer: proposer,
@@ -178,7 +181,8 @@ package final class Node {
       statements: transactions.statements, runs: transactions.runs, writePath: writePath, monitor: transactions.monitor,
       sequences: transactions.sequences, directReads: directReads, heldSnapshots: transactions.heldSnapshots,
       leases: transactions.leaseHolder, freshness: transactions.freshnessExpiry,
-      participant: transactions.participant, spaceBudget: spaceBudget, advisoryLocks: transactions.advisoryLocks,
+      participant: transactions.participant, spaceBudget: spaceBudget, historyBudget: historyBudget,
+      advisoryLocks: transactions.advisoryLocks,
       replicaGets: ReplicaGets(lane: lane, replicaSet: replicaSet, activity: activity, readIndexes: readIndexes))
     clientLeases = ClientLeaseService(
       lane: lane, replicaSet: replicaSet, router: router, writePath: writePath, client: transactions.client,
@@ -187,9 +191,10 @@ package final class Node {
       lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions,
       survey: ChangeSurvey(lane: lane, replicaSet: replicaSet, peerSet: peerSet),
       barrier: CatalogBarrier(lane: lane, peerSet: peerSet))
+    let retiredTables = RetiredTables(lane: lane, replicaSet: replicaSet, budget: historyBudget)
     changeRetention = ChangeRetention(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, timestamps: timestamps, proposer: proposer,
-      client: transactions.client)
+      client: transactions.client, retiredTables: retiredTables)
     linkRunner = LinkRunner(
       lane: lane, peerSet: peerSet, client: transactions.client, coordinator: transactions.coordinator)
     failover = Failover(lane: lane, router: router, runner: linkRunner)
@@ -276,7 +281,7 @@ package final class Node {
     retentionAdmission = RetentionAdmission(lane: lane)
     requestDispatcher = RequestDispatcher(
       lane: lane, router: router, leadership: leadership, readPath: readPath, proposer: proposer, writePath: writePath,
-      upgrades: upgrades, settings: settingsService,
+      upgrades: upgrades, settings: settingsService, retiredTables: retiredTables,
       historyGC: historyGC, placementAdvisor: placementAdvisor, jobRunner: jobRunner, membership: membership,
       statusCollector: statusCollector, diagnostics: diagnostics, transactions: transactions, feeds: feeds,
       linkService: LinkService(lane: lane, peerSet: peerSet, router: router, feeds: feeds, runner: linkRunner),

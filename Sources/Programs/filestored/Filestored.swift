@@ -48,7 +48,8 @@ struct Filestored: ParsableCommand {
   @Option(help: "Serve reads under the leader lease: on or off.") var leases: String?
   @Option(help: "How long the event loop polls before sleeping under load, such as 200us, or off.")
   var busyPoll: String?
-  @Option(help: "How long old row versions are retained at least, such as 1m.") var historyRetention: String?
+  @Option(help: "How long old row versions are retained, such as 15m.") var historyRetention: String?
+  @Option(help: "How many dropped or replaced tables and indexes are kept for that time.") var retiredTables: String?
   @Option(help: "How long a change feed can be resumed, such as 5m.") var changeRetention: String?
   @Option(help: "The changes that one shard retains at most, such as 1GiB.") var changeRetentionSize: String?
   @Option(help: "Roll back a transaction after this time without a request, such as 60s.") var transactionIdleTimeout:
@@ -103,7 +104,7 @@ struct Filestored: ParsableCommand {
     let given: [(Setting, String?)] = [
       (.cluster, cluster), (.node, node), (.address, address), (.data, data), (.ca, ca), (.certificate, certificate),
       (.key, key), (.peers, peers), (.cores, cores), (.pin, pin), (.sessionLanes, sessionLanes), (.memory, memory),
-      (.catalogMemory, catalogMemory),
+      (.catalogMemory, catalogMemory), (.retiredTables, retiredTables),
       (.leases, leases), (.busyPoll, busyPoll), (.historyRetention, historyRetention), (.scrubEvery, scrubEvery),
       (.changeRetention, changeRetention), (.changeRetentionSize, changeRetentionSize), (.device, device),
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),

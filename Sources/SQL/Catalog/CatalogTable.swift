@@ -15,6 +15,8 @@ package enum CatalogKey: Hashable, Sendable {
   case statistics(OID)
   /// The `RetiredTable` whose rows were in the stored table with this id.
   case retired(OID)
+  /// Exists while the unused stored table with this id is kept for reads of the past. See `KeyValueTable.retainedPrefix`.
+  case retained(OID)
   /// The `IndexBuildProgress` of the index with this OID.
   case build(OID)
   /// The record of an unfinished restore of one object.
@@ -64,6 +66,7 @@ package enum CatalogKey: Hashable, Sendable {
     case .object(let oid): "object/\(oid)"
     case .statistics(let oid): "object/\(oid)/statistics"
     case .retired(let id): "retired/\(id)"
+    case .retained(let id): KeyValueTable.retainedPrefix + String(id)
     case .build(let oid): "build/\(oid)"
     case .advisory(let key): "advisory/\(key)"
     case .name(let schema, let name): "name/\(schema)/\(name)"
@@ -84,6 +87,7 @@ package enum CatalogKey: Hashable, Sendable {
     case ("allocator", _): self = .allocator
     case ("object", let oid?): self = parts.count == 2 ? .object(oid) : .statistics(oid)
     case ("retired", let id?): self = .retired(id)
+    case ("retained", let id?): self = .retained(id)
     case ("build", let oid?): self = .build(oid)
     case ("restore", let id?): self = .restore(id)
     case ("claim", let id?): self = .claim(id)
@@ -111,6 +115,7 @@ package struct CatalogTable: Equatable {
 
   package var objects: KeyRange { range("object/") }
   package var retired: KeyRange { range("retired/") }
+  package var retained: KeyRange { range(KeyValueTable.retainedPrefix) }
   package var droppedDatabases: KeyRange { range("dropped/") }
   package var claims: KeyRange { range("claim/") }
   package var counters: KeyRange { range("counter/") }

@@ -42,7 +42,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(settings.ca == "/etc/fs/n1/../ca")
     #expect(settings.peers.map(\.node) == [NodeID(1), NodeID(2), NodeID(3)])
     #expect(settings.memory == MemoryBudget.defaultTotal(.current))
-    #expect(settings.historyRetention == .seconds(10))
+    #expect(settings.historyRetention == .seconds(900) && settings.retiredTables == 1_000)
     #expect(settings.leases && !settings.insecure && settings.log == .init(level: .info, file: nil))
   }
 

@@ -11,6 +11,9 @@ import FSEncoding
   package static let leasesName = "sql.leases"
   /// The value of `fs-schema` that shows these tables instead of SQL's.
   package static let storageSchema = "fs_storage"
+  /// The start of the keys of a catalog's records of retained storage. A value is the name of a stored table that a copy of the
+  /// cluster can leave out, or is empty.
+  package static let retainedPrefix = "retained/"
   /// Ends an encoded key.
   package static let keyTerminator: [UInt8] = [0, 1]
 
@@ -27,6 +30,9 @@ import FSEncoding
   package static func isMetadata(_ name: String) -> Bool {
     name.utf8.starts(with: namePrefix.utf8) && withText(name) { bytes in bytes.count { $0 == UInt8(ascii: ".") } } <= 2
   }
+
+  /// Whether this is the name of a database's catalog.
+  package static func isCatalog(_ name: String) -> Bool { isMetadata(name) && name.hasSuffix(".catalog") }
 
   package static func matches(_ description: TableDescription) -> Bool {
     description.columns == columns && description.primaryKey == [1] && !description.isHashed

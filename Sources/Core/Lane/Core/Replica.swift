@@ -280,6 +280,7 @@ import FSTables
     history.clockAt = nil
     history.advanceInFlight = false
     history.advanceAt = .zero
+    history.advancedAt = nil
     proposals.expiry = KeyExpiry()
   }
 

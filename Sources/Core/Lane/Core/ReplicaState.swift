@@ -137,9 +137,11 @@ package struct ReplicaHistory {
   var advanceInFlight = false
   package var advanceAt = Instant.zero
   var clockAt: Instant?
+  /// When the last advance command was proposed. Nil if it has left work, or this leader has proposed none.
+  var advancedAt: Instant?
   /// When expired transaction records are removed next.
   var recordsAt = Instant.zero
-  /// Whether advance commands were skipped, because only transaction records are aging.
+  /// Whether advance commands were skipped, because nothing was due.
   var isClockLagging = false
 }
 

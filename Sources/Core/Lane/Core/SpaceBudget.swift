@@ -243,6 +243,9 @@ package final class SpaceBudget {
     return UInt64(node.livePages + node.availablePages(onFileSystem: fileSystemPages)) * UInt64(Store.pageBytes)
   }
 
+  /// This lane's equal part of `capacityBytes`. The parts of a node's lanes add up to its space.
+  var equalPartBytes: UInt64 { capacityBytes / UInt64(loan.pooledSpace?.laneCount ?? 1) }
+
   /// The pages of the file system's free space that this lane can get. The driver measures one lane's equal part.
   private var fileSystemPages: Int {
     Int(fileSystemFreeBytes / UInt64(Store.pageBytes)) * (loan.pooledSpace?.laneCount ?? 1)

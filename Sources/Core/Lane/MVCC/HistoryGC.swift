@@ -20,18 +20,20 @@ package final class HistoryGC {
   private let lane: Lane
   private let system: Replica
   private let spaceBudget: SpaceBudget
+  private let budget: HistoryBudget
   private let router: RequestRouter
   private let readPath: ReadPath
   private let proposer: Proposer
   private let pacer: BulkPacer
 
   package init(
-    lane: Lane, spaceBudget: SpaceBudget, router: RequestRouter, readPath: ReadPath, proposer: Proposer,
-    pacer: BulkPacer
+    lane: Lane, spaceBudget: SpaceBudget, budget: HistoryBudget, router: RequestRouter, readPath: ReadPath,
+    proposer: Proposer, pacer: BulkPacer
   ) {
     self.lane = lane
     system = lane.system
     self.spaceBudget = spaceBudget
+    self.budget = budget
     self.router = router
     self.readPath = readPath
     self.proposer = proposer
@@ -95,7 +97,7 @@ package final class HistoryGC {
   /// and collects a bounded number of old versions. Nothing is proposed while there are no old versions.
   package func proposeAdvance(_ replica: Replica) {
     guard lane.now >= replica.history.advanceAt || shouldStartCuts(replica), replica.isLeader else { return }
-    let interval = replica === system ? lane.settings.systemAdvanceInterval : lane.settings.advanceInterval
+    let interval = lane.settings.systemAdvanceInterval
     replica.history.advanceAt = lane.now + interval
     guard !replica.raft.isTransferring, !replica.history.advanceInFlight,
       spaceBudget.hasSpaceForInternalCommands(of: replica)
@@ -108,7 +110,8 @@ package final class HistoryGC {
       if hasOldestSnapshot { proposeAdvanceNow(replica) }
       return
     }
-    guard hasAgingVersions(replica) || hasOldestSnapshot || lane.now >= replica.history.recordsAt else {
+    let areRecordsDue = replica.machine.totals.transactions.records > 0 && lane.now >= replica.history.recordsAt
+    guard hasAgingVersions(replica) && isCollectionDue(replica) || hasOldestSnapshot || areRecordsDue else {
       replica.history.advanceAt = nextMultiple(of: interval)
       return replica.history.isClockLagging = true
     }
@@ -123,6 +126,20 @@ package final class HistoryGC {
     proposeAdvanceNow(replica)
   }
 
+  /// Returns whether a shard with aging versions needs a command before `advanceInterval` has passed. A quiet shard would otherwise
+  /// write its log every other second for the whole retention.
+  private func isCollectionDue(_ replica: Replica) -> Bool {
+    let history = replica.machine.totals.history
+    guard !hasTimers(replica), let last = replica.history.advancedAt, history.records > 0, !history.isHeld else {
+      return true
+    }
+    return lane.now >= last + lane.settings.advanceInterval || history.openBytes >= Self.chunkBytes
+      || budget.retention(of: replica) < lane.settings.historyRetention || shouldStartCuts(replica)
+  }
+
+  /// A chunk is collected as a whole, so one of this size is closed early.
+  private static let chunkBytes: UInt64 = 1 << 20
+
   /// Returns whether the shard may have a long version chain, and does not cut its chains yet although it could. A user shard does
   /// not know the cluster version, so a command switches all its replicas at the same log position.
   @inline(__always) private func shouldStartCuts(_ replica: Replica) -> Bool {
@@ -133,16 +150,18 @@ package final class HistoryGC {
   private func proposeAdvanceNow(_ replica: Replica) {
     replica.history.advanceInFlight = true
     // The time that has accumulated may precede a new pin or hold, and must not count against it.
-    if replica.history.isClockLagging, hasAgingVersions(replica) || replica.machine.totals.history.isHeld {
+    let mayHaveNewPin = hasTimers(replica) || replica === system && replica.appliedIndex < replica.raft.lastIndex
+    if replica.history.isClockLagging, mayHaveNewPin || replica.machine.totals.history.isHeld {
       _ = replica.takeElapsed(lane.now)
     }
     replica.history.isClockLagging = false
+    replica.history.advancedAt = lane.now
     if replica.machine.totals.history.isHeld, spaceBudget.isShortOfPages(replica), lane.catalog.pins.isEmpty {
       lane.commands.hold(milliseconds: 0)
       proposer.proposeInternal(replica)
     }
     lane.commands.advance(
-      elapsed: replica.takeElapsed(lane.now), retention: lane.settings.historyRetention.wholeMilliseconds,
+      elapsed: replica.takeElapsed(lane.now), retention: budget.retention(of: replica).wholeMilliseconds,
       pinned: oldestSnapshot(for: replica), startsCuts: shouldStartCuts(replica))
     proposer.proposeInternal(replica)
     if lane.now >= replica.history.recordsAt { proposeRecordExpiry(replica) }
@@ -185,15 +204,21 @@ package final class HistoryGC {
     // The log of a new shard must have no command that is older than its rows.
     guard !replica.isPlaceholder else { return false }
     let history = replica.machine.totals.history
-    let pins = lane.catalog.pins
-    return history.records > 0 || history.isRetained != (lane.settings.historyRetention > .zero || !pins.isEmpty)
-      || replica === system && (!pins.isEmpty || lane.catalog.subscriptions.contains(where: \.isTemporary))
+    let isWanted = lane.settings.historyRetention > .zero || !lane.catalog.pins.isEmpty
+    return history.records > 0 || history.isRetained != isWanted || hasTimers(replica)
+  }
+
+  /// Returns whether pins or temporary subscriptions expire on the shard's clock.
+  private func hasTimers(_ replica: Replica) -> Bool {
+    replica === system && (!lane.catalog.pins.isEmpty || lane.catalog.subscriptions.contains(where: \.isTemporary))
   }
 
   /// Notes that an advance command was applied. If it left old versions behind, the next one is due at once.
   package func advanceApplied(_ replica: Replica, isFinished: Bool) {
     replica.history.advanceInFlight = false
-    if !isFinished { replica.history.advanceAt = lane.now }
+    guard !isFinished else { return }
+    replica.history.advanceAt = lane.now
+    replica.history.advancedAt = nil
   }
 
   package func checkInvariants(of replica: Replica) {

@@ -24,6 +24,7 @@ package final class NodeSession: LocalSession {
     let heldSnapshots: HeldSnapshots
     let leases: CatalogLeaseHolder
     let spaceBudget: SpaceBudget
+    let historyBudget: HistoryBudget
   }
 
   /// A request in progress.
@@ -285,7 +286,9 @@ package final class NodeSession: LocalSession {
       results: active.results, failure: failure, directory: components.directories.directory, oldestSnapshot: nil)
     if case .refreshDirectory = active.request.calls.first {
       reply.oldestSnapshot = components.monitor.oldestSnapshot
-      reply.retention = Retention(lane.catalog, isDiskFull: components.spaceBudget.lacksDiskSpace)
+      reply.retention = Retention(
+        lane.catalog, isDiskFull: components.spaceBudget.lacksDiskSpace,
+        retirement: components.historyBudget.retirementLimits())
     }
     if active.request.reportsShards {
       reply.shards = Set(zip(active.request.calls, active.results).flatMap(keysRead).map(components.client.shard))

@@ -13,7 +13,7 @@ package final class SessionService {
     writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService, directReads: DirectReads,
     heldSnapshots: HeldSnapshots, leases: CatalogLeaseHolder, freshness: FreshnessExpiry,
     participant: TransactionParticipant,
-    spaceBudget: SpaceBudget, advisoryLocks: AdvisoryLockService, replicaGets: ReplicaGets
+    spaceBudget: SpaceBudget, historyBudget: HistoryBudget, advisoryLocks: AdvisoryLockService, replicaGets: ReplicaGets
   ) {
     let leaderSnapshots = LeaderSnapshots(
       lane: lane, client: client, heldSnapshots: heldSnapshots, copies: directReads.copies)
@@ -28,7 +28,7 @@ package final class SessionService {
       directWrites: directWrites,
       shortLocks: ShortLocks(lane: lane, client: client, coordinator: coordinator, predictor: predictor),
       deferredLocks: DeferredLocks(lane: lane, replicaSet: replicaSet, coordinator: coordinator, predictor: predictor),
-      heldSnapshots: heldSnapshots, leases: leases, spaceBudget: spaceBudget)
+      heldSnapshots: heldSnapshots, leases: leases, spaceBudget: spaceBudget, historyBudget: historyBudget)
   }
 
   /// Returns a session, and creates it at its first use.

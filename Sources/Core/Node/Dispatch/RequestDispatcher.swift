@@ -15,6 +15,7 @@ final class RequestDispatcher {
   private let writePath: WritePath
   private let upgrades: UpgradeService
   private let settings: SettingsService
+  private let retiredTables: RetiredTables
   private let historyGC: HistoryGC
   private let placementAdvisor: PlacementAdvisor
   private let jobRunner: JobRunner
@@ -31,8 +32,8 @@ final class RequestDispatcher {
 
   init(
     lane: Lane, router: RequestRouter, leadership: LeadershipTransfer, readPath: ReadPath, proposer: Proposer,
-    writePath: WritePath, upgrades: UpgradeService, settings: SettingsService, historyGC: HistoryGC,
-    placementAdvisor: PlacementAdvisor,
+    writePath: WritePath, upgrades: UpgradeService, settings: SettingsService, retiredTables: RetiredTables,
+    historyGC: HistoryGC, placementAdvisor: PlacementAdvisor,
     jobRunner: JobRunner,
     membership: Membership, statusCollector: StatusCollector, diagnostics: DiagnosticRelay, transactions: Transactions,
     feeds: ChangeFeeds, linkService: LinkService, failover: Failover, resharding: ReshardingAdmission,
@@ -46,6 +47,7 @@ final class RequestDispatcher {
     self.writePath = writePath
     self.upgrades = upgrades
     self.settings = settings
+    self.retiredTables = retiredTables
     self.historyGC = historyGC
     self.placementAdvisor = placementAdvisor
     self.jobRunner = jobRunner
@@ -127,13 +129,17 @@ final class RequestDispatcher {
       guard !table.id.isSystem else {
         throw Rejection(.forbidden, "Table \(name) is a system table and cannot be dropped.", table: name)
       }
+      guard !retiredTables.admits(table.id) else {
+        return lane.commands.subscription(.retire(table.id, replacedAt: nil))
+      }
       lane.commands.dropTable(table.id)
     case .revoke(let kind, let serial):
       try lane.commands.revoke(Revocation(kind, spelled: serial))
     case .setNode(let record): try lane.commands.setNode(record)
-    case .pinSnapshot(let owner, let milliseconds):
+    case .pinSnapshot(let owner, let milliseconds, let past):
+      if past != nil { try catalog.require(.fourth, for: "Pinning a past snapshot") }
       try retention.admitPin(owner: owner)
-      try lane.commands.pin(owner: owner, milliseconds: milliseconds)
+      try lane.commands.pin(owner: owner, milliseconds: milliseconds, past: past)
     case .renewSnapshot(let snapshot, let milliseconds): try lane.commands.renew(snapshot, milliseconds: milliseconds)
     case .releaseSnapshot(let snapshot): lane.commands.release(snapshot)
     case .removeNode(let node):
@@ -143,6 +149,8 @@ final class RequestDispatcher {
       record.isRemoved = true
       try lane.commands.setNode(record)
     case .clientLease(let call): try clientLeases.encode(call, for: replica)
+    case .subscription(.replace(let table, let timestamp)) where retiredTables.admits(table):
+      lane.commands.subscription(.retire(table, replacedAt: timestamp))
     case .subscription(let command):
       if case .renew(_, _, _, .some) = command { try catalog.require(.fourth, for: "The owner of a feed's bookmark") }
       try retention.admit(command)

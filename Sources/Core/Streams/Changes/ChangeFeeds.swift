@@ -213,12 +213,33 @@ package final class ChangeFeeds {
         var tables = placements(of: run.cursor).filter { $0.createdAt <= timestamp }.map(\.table)
         // A marker has no rows, and its removal would end the snapshot. Only a standby needs to know of it.
         if !run.cursor.isForLink { tables.removeAll { FenceMarker.isName(lane.catalog.table($0)?.name ?? "") } }
-        (round.isSnapshot, round.parts) = (true, tables.map { .init(ChangeSpan([$0])) })
-        if let span = options.snapshotSpan, span.tables == tables { round.parts = [.init(span)] }
-        if run.cursor.table == nil { round.created = tables }
-        run.cursor.round = round
-        proceed(run)
+        removeRetainedStorage(from: tables, at: timestamp, run) { [self] tables in
+          (round.isSnapshot, round.parts) = (true, tables.map { .init(ChangeSpan([$0])) })
+          if let span = options.snapshotSpan, span.tables == tables { round.parts = [.init(span)] }
+          if run.cursor.table == nil { round.created = tables }
+          run.cursor.round = round
+          proceed(run)
+        }
       }
+    }
+  }
+
+  /// Leaves out of a standby's copy what SQL keeps only for reads of the past. The standby ignores the later drop of such a table.
+  private func removeRetainedStorage(
+    from tables: [TableID], at timestamp: Timestamp, _ run: FeedRun, then done: @escaping ([TableID]) -> Void
+  ) {
+    guard run.cursor.isForLink, lane.catalog.clusterVersion >= .fourth else { return done(tables) }
+    func name(_ table: TableID) -> String { lane.catalog.table(table)?.name ?? "" }
+    let start = Array(KeyValueTable.retainedPrefix.utf8)
+    let catalogs = tables.filter { KeyValueTable.isCatalog(name($0)) }
+    guard !catalogs.isEmpty else { return done(tables) }
+    // Never iterated.
+    var retained: Set<[UInt8]> = []
+    run.cover(catalogs.map { ChangeSpan([$0], start: start, end: prefixEnd(start)) }, with: { .scan(at: timestamp) }) {
+      response in
+      for row in response.changes.compactMap(\.after) { retained.insert(Array(KeyValueTable.value(in: row))) }
+    } then: {
+      done(tables.filter { !retained.contains(Array(name($0).utf8)) })
     }
   }
 

@@ -4,8 +4,8 @@ import FSSchema
 import FSTables
 
 /// Keeps what the subscriptions need, and no more. A shard's leader trims and stops its change index. The system shard's
-/// leader also records the time, and closes and releases the dropped tables that are kept for their changes. A node
-/// whose disk is full releases such tables too.
+/// leader also records the time, and closes and releases the dropped tables that are kept for their changes or as
+/// `RetiredTables`. A node whose disk is full releases such tables too.
 ///
 /// Invariant: at most one command for each shard, and one step for each table, is in flight.
 package final class ChangeRetention {
@@ -15,6 +15,7 @@ package final class ChangeRetention {
   private let timestamps: TimestampClient
   private let proposer: Proposer
   private let client: ShardClient
+  private let retiredTables: RetiredTables
 
   /// The subscriptions as of the last turn.
   private var seen: [Subscription] = []
@@ -42,7 +43,7 @@ package final class ChangeRetention {
 
   package init(
     lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, timestamps: TimestampClient, proposer: Proposer,
-    client: ShardClient
+    client: ShardClient, retiredTables: RetiredTables
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -50,6 +51,7 @@ package final class ChangeRetention {
     self.timestamps = timestamps
     self.proposer = proposer
     self.client = client
+    self.retiredTables = retiredTables
   }
 
   // MARK: - Change indexes
@@ -181,6 +183,7 @@ package final class ChangeRetention {
   private func maintainTables() {
     let (catalog, known) = (lane.catalog, states)
     (tablesCheck, states) = ((lane.now + Self.retryInterval, catalog.generation), [:])
+    let retired = lane.system.isLeader ? retiredTables.kept { known[$0]?.since ?? lane.now } : []
     for case let placement? in catalog.retained.map(catalog.placement) {
       let table = placement.table
       let since = known[table].flatMap { $0.state == placement.state ? $0.since : nil } ?? lane.now
@@ -188,7 +191,8 @@ package final class ChangeRetention {
       guard !busyTables.contains(table) else { continue }
       if let droppedAt = placement.droppedAt {
         let isInTheWay = lane.now - since >= Self.fullDiskGrace && isFillingDisk(table)
-        if isInTheWay || lane.system.isLeader && (!isNeeded(table, droppedAt) || isLost(table)) {
+        let isKept = isNeeded(table, droppedAt) || retired.contains(table)
+        if isInTheWay || lane.system.isLeader && (!isKept || isLost(table)) {
           run([], then: .release(table), for: table)
         }
       } else if !lane.system.isLeader {

@@ -55,7 +55,7 @@ package final class RetentionAdmission {
     case .renew(let table, _, _, let user):
       name = Subscription.temporaryName(for: table)
       owner = user ?? ""
-    case .acknowledge, .drop, .move, .retain, .release, .replace: return
+    case .acknowledge, .drop, .move, .retain, .release, .replace, .retire: return
     }
     guard lane.catalog.subscription(named: name) == nil else { return }
     try admit(

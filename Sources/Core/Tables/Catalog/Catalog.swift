@@ -372,7 +372,8 @@ import FSStore
 
   /// Replaces the pin of the same version. Any other pin must be newer than all existing ones.
   mutating func add(_ pin: SnapshotPin) {
-    if let index = pins.firstIndex(where: { $0.version == pin.version }) { pins[index] = pin } else { pins.append(pin) }
+    let index = pins.partition { $0.version >= pin.version }
+    if index < pins.count, pins[index].version == pin.version { pins[index] = pin } else { pins.insert(pin, at: index) }
     generation += 1
   }
 

@@ -196,6 +196,22 @@ struct TableCommands {
     return .closed
   }
 
+  /// Starts dropping a table as if a subscription covered it.
+  func retire(_ id: TableID, replacedAt: Timestamp?, _ version: Timestamp) throws(PrepareFailure) -> CommandResult {
+    guard replacedAt ?? .zero < version else { return .malformed }
+    guard replacedAt != nil || !area.catalog.rejectsClientWrites else { return .fenced }
+    guard let table = area.catalog.table(id), !table.description.isParent, var placement = area.catalog.placement(id),
+      placement.state == .ready
+    else {
+      guard let replacedAt else { return .tableNotFound }
+      return try dropReplacedTable(id, at: replacedAt, version)
+    }
+    placement.state = .closing
+    placement.replacedAt = replacedAt
+    try stageState(placement, of: table, version)
+    return .tableDropped(id)
+  }
+
   /// Starts dropping a table that a transaction has replaced. Change feeds show the drop at that transaction's timestamp.
   ///
   /// It is not fenced, because the transaction was not, and a switchover waits for the feed.

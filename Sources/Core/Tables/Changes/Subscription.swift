@@ -126,6 +126,8 @@ package enum SubscriptionCommand: Equatable, Sendable {
   case release(TableID)
   /// Starts dropping a table whose `TableLock` has committed at this timestamp. It can be repeated.
   case replace(TableID, at: Timestamp)
+  /// Like `replace` or, without a timestamp, a drop, but keeps the closed shards even without a subscription. It needs cluster version 4.
+  case retire(TableID, replacedAt: Timestamp?)
 
   package func encode(into writer: inout ByteWriter) {
     func write(_ tag: UInt8, _ table: TableID?) {
@@ -156,6 +158,9 @@ package enum SubscriptionCommand: Equatable, Sendable {
     case .release(let table): write(6, table)
     case .replace(let table, let timestamp):
       write(77, table)
+      writer.writeTimestamp(timestamp)
+    case .retire(let table, let timestamp):
+      write(78, table)
       writer.writeTimestamp(timestamp)
     }
   }
@@ -191,6 +196,9 @@ package enum SubscriptionCommand: Equatable, Sendable {
     case 77:
       guard let table = try table(), let timestamp = try reader.readTimestamp() else { throw .truncated }
       self = .replace(table, at: timestamp)
+    case 78:
+      guard let table = try table() else { throw .truncated }
+      self = .retire(table, replacedAt: try reader.readTimestamp())
     default: throw .invalid("an unknown command for subscriptions")
     }
   }

@@ -5,7 +5,8 @@ import FSStore
 
 /// The system shard's commands for subscriptions. They own the list of subscriptions and the change horizon.
 ///
-/// A table's changes are in its shards, so a table that a subscription covers is not removed when it is dropped:
+/// A table's changes are in its shards, so a table that a subscription covers is not removed when it is dropped. Nor is one that
+/// is retired, so that it can be restored:
 ///
 ///     ready ─► closing ─► retained ─► leaving        the name is free from `retained` on
 ///       └────────────────────────────────┘          without a subscription
@@ -46,6 +47,7 @@ struct SubscriptionCommands {
         Subscription(name: name, table: table, owner: owner, createdAt: version, cursor: version), version)
     case .retain(let table): return try retain(table, version)
     case .replace(let table, let timestamp): return try tableCommands.dropReplacedTable(table, at: timestamp, version)
+    case .retire(let table, let timestamp): return try tableCommands.retire(table, replacedAt: timestamp, version)
     case .release(let table):
       return area.catalog.isRetained(table) ? try tableCommands.markDropping(table, version) : .tableNotFound
     }

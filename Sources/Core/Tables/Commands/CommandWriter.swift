@@ -532,8 +532,8 @@ package struct CommandWriter {
     bytes.appendLittleEndian(milliseconds)
   }
 
-  /// Pins the command's own timestamp for `milliseconds`, regardless of the history retention setting.
-  package mutating func pin(owner: String, milliseconds: UInt32) throws(Rejection) {
+  /// Pins the command's own timestamp, or `past`, for `milliseconds`, regardless of the history retention setting.
+  package mutating func pin(owner: String, milliseconds: UInt32, past: Timestamp? = nil) throws(Rejection) {
     guard SnapshotPin.isOwner(owner) else {
       throw Rejection(
         .invalidArgument, "A snapshot owner's name must have 1 to \(TableLimits.pinOwnerBytesMax) bytes.",
@@ -546,6 +546,7 @@ package struct CommandWriter {
     bytes.appendLittleEndian(milliseconds)
     var writer = ByteWriter()
     writer.writeSized(owner)
+    if let past { writer.write(past.rawValue) }
     bytes.append(contentsOf: writer.bytes)
   }
 

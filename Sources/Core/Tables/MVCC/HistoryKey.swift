@@ -166,6 +166,8 @@ package struct HistoryTotals: Equatable, Sendable {
   static let encodedBytes = 65
 
   package var isHeld: Bool { heldUntil > clock }
+  /// The part of `bytes` that the next `advance` command closes as one chunk.
+  package var openBytes: UInt64 { open.bytes }
 
   /// The mean length of a chain between two cuts. It is a power of two, and part of the effect of every write.
   package static var chainLength: UInt64 { 64 }

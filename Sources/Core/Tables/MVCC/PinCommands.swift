@@ -16,18 +16,29 @@ struct PinCommands {
 
   private var systemRows: SystemRows { SystemRows(area: area) }
 
-  /// Pins this command's timestamp, and starts retaining versions if necessary.
+  /// Pins this command's timestamp or an earlier one, and starts retaining versions if necessary. An existing pin is only prolonged.
   func pin(_ reader: inout ByteReader, _ version: Timestamp) throws(PrepareFailure) -> CommandResult {
     guard area.catalog.isSystemCatalog, let ttl = try? reader.read(UInt32.self), let owner = owner(&reader),
-      reader.isAtEnd, (1...TableLimits.pinMillisecondsMax).contains(ttl)
+      let snapshot = snapshot(&reader, version), (1...TableLimits.pinMillisecondsMax).contains(ttl)
     else { return .malformed }
-    guard area.catalog.pins.count < TableLimits.pinsMax else { return .tooManyPins }
+    let existing = area.catalog.pin(snapshot)
+    guard existing != nil || area.catalog.pins.count < TableLimits.pinsMax else { return .tooManyPins }
     let clock = area.history.clock
-    let pin = SnapshotPin(version: version, owner: owner, since: clock, until: clock + UInt64(ttl))
+    var pin = existing ?? SnapshotPin(version: snapshot, owner: owner, since: clock, until: clock)
+    pin.until = max(pin.until, clock + UInt64(ttl))
     setRetention(true, from: version)
     try systemRows.stagePut(SystemTables.snapshots, pin.key, pin.row, version)
     area.stage(.pinned(pin))
     return .pinned(pin)
+  }
+
+  /// Reads the end of a pin command. Returns nil if it is malformed.
+  private func snapshot(_ reader: inout ByteReader, _ version: Timestamp) -> Timestamp? {
+    guard !reader.isAtEnd else { return version }
+    guard area.catalog.clusterVersion >= .fourth, let number = try? reader.read(UInt64.self), reader.isAtEnd,
+      number > 0, number < version.rawValue
+    else { return nil }
+    return Timestamp(number)
   }
 
   private func owner(_ reader: inout ByteReader) -> String? {

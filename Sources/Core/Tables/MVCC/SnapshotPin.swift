@@ -5,7 +5,7 @@ import FSSchema
 ///
 /// The versions visible in the snapshot are retained until the pin is released or expires on the shard's clock.
 package struct SnapshotPin: Hashable, Sendable {
-  /// The version of the pin command, which is the snapshot's timestamp.
+  /// The snapshot's timestamp. It is the version of the pin command, unless a restore has pinned the past.
   package var version: Timestamp
   /// The user who pinned the snapshot: 1 to `TableLimits.pinOwnerBytesMax` bytes.
   package var owner: String

@@ -539,15 +539,21 @@ struct SchemaEditor {
       let claim = try transaction.catalogTable().key(.claim(id))
       claimedAt = try transaction.storage.inspect([claim], .latest)[0].version?.rawValue
     }
-    for name in [table.storage] + table.indexes.map(\.storage) { try releaseStorage(name) }
+    for name in [table.storage] + table.indexes.map(\.storage) { try releaseStorage(name, withItsTable: true) }
     let schemaName = names.catalog.schema(table.schema)?.name ?? ""
     note {
       $0.retirements.append(.init(of: table, schemaName: schemaName, isReplaced: isReplaced, claimedAt: claimedAt))
     }
   }
 
-  func releaseStorage(_ name: String?) throws {
-    if let id = name.flatMap(StorageName.parse)?.id { try write(.claim(id), nil) }
+  /// Ends the use of a stored table. It stays for as long as the history is retained (`RetainedStorage`).
+  ///
+  /// Backups and standbys leave it out only if it ends `withItsTable`, because then nothing can write to it any more.
+  func releaseStorage(_ name: String?, withItsTable: Bool = false) throws {
+    guard let name, let id = StorageName.parse(name)?.id else { return }
+    try write(.claim(id), nil)
+    guard node.engine.retainsStorage, !id.isTemporary, node.directory.clusterVersion >= .fourth else { return }
+    try write(.retained(id), withItsTable ? Array(name.utf8) : [])
   }
 }
 

@@ -135,7 +135,7 @@ struct TableTruncation {
         return try TableEditor(editor).replaceStorage(of: &table, retiring: table)
       }
       try NamedStorageEditor(editor).deleteRows(of: table)
-      for index in table.indexes { try editor.releaseStorage(index.storage) }
+      for index in table.indexes { try editor.releaseStorage(index.storage, withItsTable: true) }
       try TableEditor(editor).createIndexStorage(of: &table)
     }
   }

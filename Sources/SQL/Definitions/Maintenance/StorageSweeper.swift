@@ -14,7 +14,7 @@ import FSTables
 /// finds none, that transaction can no longer commit.
 ///
 /// Unused storage is kept while an older transaction or a pinned snapshot can read it (Docs/Decisions/0078), and while a
-/// change feed may need its large values (Docs/Decisions/0104).
+/// change feed may need its large values (Docs/Decisions/0104). Before that, `RetainedStorage` keeps it for reads of the past.
 ///
 /// A sweep examines only *candidates*, so its cost follows the changes (Docs/Decisions/0106):
 ///
@@ -42,6 +42,7 @@ package final class StorageSweeper {
 
   private let session: SessionState
   private let fences: FenceSweeper
+  private let retained: RetainedStorage
   /// By the name of the database's catalog.
   private var work = SortedMap<String, Work>()
   /// A new sweeper does not know what an earlier process has left.
@@ -64,9 +65,10 @@ package final class StorageSweeper {
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, authority: .system)
     fences = FenceSweeper(SchemaEditor(session))
+    retained = RetainedStorage(session)
   }
 
-  /// Returns true if there is more to remove later.
+  /// Returns true if there is more to remove later. That does not include `SweepQueue.retained`.
   package func sweep() -> Bool {
     defer {
       garbage = exchange(&stillGarbage, with: [:])
@@ -76,7 +78,7 @@ package final class StorageSweeper {
     needsSurvey = needsSurvey || requested.needsSurvey
     for candidate in requested.candidates { updateWork(in: candidate.database) { $0.candidates.append(candidate.key) } }
     fences.add(requested.fences)
-    guard needsSurvey || !work.isEmpty || fences.hasWork else { return false }
+    guard needsSurvey || !work.isEmpty || fences.hasWork || !retained.isEmpty else { return false }
     do {
       retention = try session.node.readRetention()
       let directory = session.node.engine.directory
@@ -84,6 +86,7 @@ package final class StorageSweeper {
       horizon = min(lastSurvey, oldestSnapshot ?? lastSurvey)
       guard !directory.isStandby, directory.table(named: StorageName.restoreMarker) == nil else {
         needsSurvey = true
+        retained.reset()
         return false
       }
       if needsSurvey {
@@ -100,7 +103,9 @@ package final class StorageSweeper {
         work[item.database.catalogName] = remaining.isEmpty ? nil : Work(database: item.database, candidates: remaining)
       } catch { hasFailed = true }
     }
-    return hasFailed || !stillGarbage.isEmpty || !stillBuilding.isEmpty
+    let released = retained.release(beyond: retention.retirement)
+    for (database, claim) in released { updateWork(in: database) { $0.candidates.append(claim) } }
+    return hasFailed || !released.isEmpty || !stillGarbage.isEmpty || !stillBuilding.isEmpty
   }
 
   private func updateWork(in database: DatabaseDescriptor, _ change: (inout Work) -> Void) {
@@ -125,10 +130,18 @@ package final class StorageSweeper {
       (try CatalogReader(table, in: storage, session.node).rows(keys), storage.beginTimestamp ?? .zero)
     }
     try removeFinishedSubscriptions(among: distinct, token: token, in: table)
+    var unused: [Table] = []
+    for case (.claim(let id), nil) in zip(keys, rows) { unused += storedTables(token: token, id: id) }
+    if retention.retirement.count > 0 {
+      try retained.notice(unused.filter { garbage[$0.name] == nil }, of: item.database, token: token, in: table)
+    }
     var remaining: [CatalogKey] = []
     var removed: [OID] = []
     for (key, row) in zip(keys, rows) {
       switch (key, row.map { Array(KeyValueTable.value(in: $0)) }) {
+      case (.claim(let id), nil) where storedTables(token: token, id: id).contains(where: retained.isKept):
+        // Its subscription is removed as soon as it has acknowledged the drop.
+        if retention.subscriptions.compactMap(storage).contains(where: { $0 == (token, id) }) { remaining.append(key) }
       case (.claim(let id), nil):
         if try removeStorage(id, token: token, in: table, now: now) {
           removed.append(id)
@@ -149,6 +162,7 @@ package final class StorageSweeper {
       default: break
       }
     }
+    try removeRetentionRecords(removed, in: table)
     return try remaining + removeRetired(removed, token: token, in: table).map(CatalogKey.claim)
   }
 
@@ -158,13 +172,16 @@ package final class StorageSweeper {
     return try session.node.autonomously { storage in
       var candidates = stored.map(CatalogKey.claim)
       var inUse: Set<CatalogKey> = []
-      for range in [table.builds, table.claims, table.counters, table.droppedDatabases, table.restores, table.retired] {
+      for range in [
+        table.builds, table.claims, table.counters, table.droppedDatabases, table.restores, table.retained,
+        table.retired,
+      ] {
         try storage.scan(range, .never) { page in
           for (key, value) in page.compactMap(table.decode) {
             switch key {
             case .claim where !hasPassed(value): inUse.insert(key)
             case .transactionCounter: break
-            case .counter(let id), .retired(let id): candidates.append(.claim(id))
+            case .counter(let id), .retained(let id), .retired(let id): candidates.append(.claim(id))
             default: candidates.append(key)
             }
           }
@@ -216,6 +233,13 @@ package final class StorageSweeper {
     return storedTables(token: token).isEmpty
   }
 
+  private func removeRetentionRecords(_ ids: [OID], in table: CatalogTable) throws {
+    guard !ids.isEmpty, session.node.directory.clusterVersion >= .fourth else { return }
+    let keys = ids.map(CatalogKey.retained)
+    let rows = try session.node.autonomously { try CatalogReader(table, in: $0, session.node).rows(keys) }
+    try delete(zip(keys, rows).filter { $1 != nil }.map(\.0), in: table)
+  }
+
   /// Removes the retired descriptors of storage that is gone. A change feed needs one for as long as the stored table exists, or
   /// has changes to read, so those are left to a survey. Returns the ids that a subscription still names.
   private func removeRetired(_ ids: [OID], token: String, in table: CatalogTable) throws -> [OID] {
@@ -227,17 +251,17 @@ package final class StorageSweeper {
     let retired = zip(ids, rows).filter { $1 != nil }.map(\.0)
     retention = try session.node.readRetention()
     let directory = session.node.engine.directory
-    var retained = Set(
+    var needed = Set(
       directory.retained.compactMap { StorageName.parse($0.name) }.filter { $0.token == token }.map(\.id))
     let lineages = Set(directory.retained.compactMap { retention.lineage(of: $0.id)?.rawValue })
     for case (let id, let row?) in zip(ids, rows) {
       let record = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
       guard let lineage = record.lineage else { continue }
       let current = directory.table(named: record.table.storage).flatMap { retention.lineage(of: $0.id) }
-      if lineages.contains(lineage) || current?.rawValue == lineage { retained.insert(id) }
+      if lineages.contains(lineage) || current?.rawValue == lineage { needed.insert(id) }
     }
     let unused = retired.filter { id in
-      !retained.contains(id) && directory.tables(withPrefix: StorageName.start(token: token, id: id)).isEmpty
+      !needed.contains(id) && directory.tables(withPrefix: StorageName.start(token: token, id: id)).isEmpty
     }
     try delete(unused.map(CatalogKey.retired), in: table)
     let followed = Set(retention.subscriptions.compactMap(storage).filter { $0.token == token }.map(\.id))

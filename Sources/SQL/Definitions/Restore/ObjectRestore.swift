@@ -202,7 +202,7 @@ struct ObjectRestore {
   /// Leaves the hidden storage that is not in use to the sweeper.
   private func end(_ record: Record) throws {
     try editor.write(key, nil)
-    try editor.releaseStorage(record.response.definitions)
+    if let id = record.response.definitions.flatMap(StorageName.parse)?.id { try editor.write(.claim(id), nil) }
     guard !record.isPublished else { return }
     if let database = record.database { return try editor.write(.droppedDatabase(record.token), database.json) }
     for id in record.storageIDs ?? [] { try editor.write(.claim(id), nil) }

@@ -1,3 +1,5 @@
+import FSAPI
+import FSPrimitives
 import FSSQLCatalog
 import FSSQLTypes
 import FSSchema
@@ -19,7 +21,33 @@ package final class SweepQueue: Sendable {
     package var needsSurvey = false
   }
 
+  /// Summarizes the stored tables that the sweeper keeps for reads of the past.
+  package struct Retained: Sendable {
+    /// When it found the oldest one.
+    let since: Instant
+    let count: Int
+    let bytes: UInt64
+
+    package init(since: Instant, count: Int, bytes: UInt64) {
+      self.since = since
+      self.count = count
+      self.bytes = bytes
+    }
+
+    /// Whether a sweep would release one of them.
+    package func exceeds(_ limits: RetirementLimits, at now: Instant) -> Bool {
+      now >= since + limits.time || count > limits.count || bytes > limits.bytes
+    }
+  }
+
   private let contents = SessionMutex(Contents())
+  private let retainedStorage = SessionMutex(Retained?.none)
+
+  /// The sweeper sets it, and rests until the lane finds that the limits are exceeded. Nil if it keeps nothing.
+  package var retained: Retained? {
+    get { retainedStorage.withLock { $0 } }
+    set { retainedStorage.withLock { $0 = newValue } }
+  }
 
   /// A survey replaces any further candidates.
   private static let candidatesMax = 10_000

@@ -78,6 +78,8 @@ package final class SQLEngine: Sendable {
   let catalogs: LaneCatalogs
   package let staleStatistics: StaleStatistics
   package let sweeps = SweepQueue()
+  /// Whether the storage of a dropped, truncated or rewritten table is kept for reads of the past.
+  package let retainsStorage: Bool
   let policies: PolicyCache
   let listeners = ListenerTable()
   let audit: AuditSink
@@ -105,10 +107,11 @@ package final class SQLEngine: Sendable {
     autoAnalyze: Bool = true, largeValues: LargeValueSettings = LargeValueSettings(),
     loads: LoadSettings = LoadSettings(), subscriptions: (any SubscriptionCommands)? = nil,
     extensionDirectory: String? = nil, codeCache: CodeCache? = nil, staleCatalogFaults: StaleCatalogFaults? = nil,
-    validatesStrictly: Bool = false, policyEpoch: PolicyEpoch = PolicyEpoch()
+    validatesStrictly: Bool = false, policyEpoch: PolicyEpoch = PolicyEpoch(), retainsStorage: Bool = false
   ) {
     policies = PolicyCache(epoch: policyEpoch)
     self.validatesStrictly = validatesStrictly
+    self.retainsStorage = retainsStorage
     self.staleCatalogFaults = staleCatalogFaults
     self.extensionDirectory = extensionDirectory.map(ExtensionDirectory.init)
     self.largeValues = largeValues

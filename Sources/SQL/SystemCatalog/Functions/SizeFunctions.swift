@@ -104,25 +104,9 @@ private struct StoredSizes {
     for start in stride(from: 0, to: tables.count, by: Self.tablesPerRequest) {
       try session.checkInterrupt()
       let ids = tables[start...].prefix(Self.tablesPerRequest).map { $0.id.rawValue }
-      total += try session.node.retrying { try measure(ids) }
+      total += try session.node.retrying { try ClusterReport.sizes(ofTables: ids, session) }.reduce(0, +)
     }
     return total
-  }
-
-  private func measure(_ tables: [UInt32]) throws -> Int64 {
-    // Other replicas report the shards of an unreachable node, so it needs no warning.
-    let report = try ClusterReport(
-      .tableSizes, argument: DiagnosticRequest.argument(listing: tables), warns: false, session.node, session.notices)
-    // By table and shard. Iterated only where the order does not matter.
-    var largest: [[Int64?]: Int64] = [:]
-    for record in report.records() {
-      let key = [record.integer("table"), record.integer("shard")]
-      largest[key] = max(largest[key] ?? -1, record.integer("bytes") ?? -1)
-    }
-    guard !largest.values.contains(-1) else {
-      throw SQLError(.serializationFailure, "a shard has not reported its size")
-    }
-    return largest.values.reduce(0, +)
   }
 }
 

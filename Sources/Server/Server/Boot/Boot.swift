@@ -319,6 +319,7 @@ package enum Boot {
     settings.placement.databaseBytesMax = configuration.databaseShardSize
     settings.placement.deadAfter = configuration.deadAfter
     settings.historyRetention = configuration.historyRetention
+    settings.retiredTablesMax = configuration.retiredTables
     (settings.transactions, settings.changes) = (configuration.transactions, configuration.changes)
     settings.sqlIdleInTransactionTimeout = configuration.idleInTransactionSessionTimeout ?? .zero
     settings.sqlIdleTimeout = configuration.idleSessionTimeout ?? .zero

@@ -47,8 +47,10 @@ package struct ServerConfiguration: Sendable {
   package var deadAfter = PlacementSettings().deadAfter
   /// How long the event loop polls before it sleeps while clients are active. Zero disables polling.
   package var busyPoll = Nanoseconds.microseconds(200)
-  /// How long overwritten and deleted row versions remain readable, at least.
-  package var historyRetention = Nanoseconds.seconds(10)
+  /// How long overwritten and deleted row versions remain readable, while the disk has space for them.
+  package var historyRetention = Nanoseconds.seconds(15 * 60)
+  /// How many stored tables are kept for that time after they were dropped, truncated or rewritten.
+  package var retiredTables = 1_000
   package var transactions = TransactionSettings()
   package var changes = ChangeSettings()
   package var tracing = TraceSettings()
@@ -204,6 +206,11 @@ package struct ServerConfiguration: Sendable {
     case .transactionSize: transactions.writtenBytesMax = Int(clamping: try parseSize(text))
     case .changeRetention: changes.retention = Nanoseconds(try ClusterSetting.changeRetention.parse(text))
     case .changeRetentionSize: changes.retainedBytesMax = try parseSize(text)
+    case .retiredTables:
+      guard let count = Int(text), (0...10_000).contains(count) else {
+        throw ValueError("expected an integer from 0 to 10000")
+      }
+      retiredTables = count
     case .scrubEvery: scrubEvery = try parseScrubTime(text)
     case .slowStatement: slowStatement = try parseSlowStatement(text)
     case .idleInTransactionSessionTimeout:
@@ -464,6 +471,7 @@ extension ServerConfiguration {
     case .transactionSize: formatSize(UInt64(transactions.writtenBytesMax))
     case .changeRetention: formatTime(changes.retention)
     case .changeRetentionSize: formatSize(changes.retainedBytesMax)
+    case .retiredTables: String(retiredTables)
     case .scrubEvery: scrubEvery == .zero ? "off" : formatTime(scrubEvery)
     case .logLimit: logLimit.map(formatSize) ?? "auto"
     case .catchUpRate: formatSize(catchUpRate) + "/s"

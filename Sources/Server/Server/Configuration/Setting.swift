@@ -8,6 +8,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case sessionLanes = "session-lanes"
   case busyPoll = "busy-poll"
   case historyRetention = "history-retention"
+  case retiredTables = "retired-tables"
   case transactionIdleTimeout = "transaction-idle-timeout"
   case transactionTimeout = "transaction-timeout"
   case transactionSize = "transaction-size"
@@ -47,7 +48,7 @@ package enum Setting: String, CaseIterable, Sendable {
   /// Whether the value says nothing about the node's machine, so that a joining node can inherit it.
   var isPortable: Bool {
     switch self {
-    case .leases, .sessionLanes, .scrubEvery, .logFormat, .slowStatement, .autoAnalyze: true
+    case .leases, .sessionLanes, .retiredTables, .scrubEvery, .logFormat, .slowStatement, .autoAnalyze: true
     default: ClusterSetting(name: rawValue) != nil
     }
   }

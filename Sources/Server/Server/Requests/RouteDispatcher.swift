@@ -163,7 +163,7 @@ final class RouteDispatcher {
       return replies.respond(problem, to: handle, session)
     }
     switch route {
-    case .operation(.pinSnapshot(_, let milliseconds)):
+    case .operation(.pinSnapshot(_, let milliseconds, _)):
       let user = identities.user(view, connection)
       submitter.submit(
         .pinSnapshot(owner: user, milliseconds: milliseconds), head, view.startedAt, handle, connection, session)

@@ -51,7 +51,7 @@ package protocol SessionRunner: AnyObject {
 
   // MARK: - Once a second
 
-  /// Frees the threads and stacks that are no longer needed.
+  /// Frees the threads, the stacks and the retained storage that are no longer needed.
   func releaseUnused(at now: Instant)
   /// Starts the subscriptions, the expiry of rows and other maintenance, if they are due. Call it in lane 0, while the node serves.
   func startBackgroundWork(at now: Instant)

@@ -132,7 +132,8 @@ final class SQLSessions: SessionRunner {
       autoAnalyze: shared.autoAnalyze, largeValues: shared.constants.largeValues, loads: shared.constants.loads,
       subscriptions: subscriptions, extensionDirectory: shared.extensionDirectory,
       codeCache: shared.codeCache, staleCatalogFaults: shared.staleCatalogFaults,
-      validatesStrictly: shared.testSwitches.validatesStrictly, policyEpoch: shared.policyEpoch)
+      validatesStrictly: shared.testSwitches.validatesStrictly, policyEpoch: shared.policyEpoch,
+      retainsStorage: node.settings.retiredTablesMax > 0)
   }
 
   func makeHandlers(_ parts: SQLHandlerParts) -> any SQLHandlers {
@@ -315,7 +316,12 @@ final class SQLSessions: SessionRunner {
 
   func workersCompleted(_ result: Int32, at now: Instant) { scheduler.complete(result, at: now) }
   func receive(_ fiber: any VisitingFiber) { scheduler.install(unsafeDowncast(fiber, to: ScheduledFiber.self)) }
-  func releaseUnused(at now: Instant) { scheduler.releaseUnused(at: now) }
+
+  func releaseUnused(at now: Instant) {
+    scheduler.releaseUnused(at: now)
+    if sweeper != nil, engine.sweeps.retained?.exceeds(node.retirementLimits(), at: now) == true { sweep() }
+  }
+
   func stopWorkers() { scheduler.stop() }
 
   func startBackgroundWork(at now: Instant) {

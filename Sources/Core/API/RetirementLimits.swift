@@ -1,0 +1,44 @@
+import FSPrimitives
+
+/// Bounds the storage that is kept after its table was dropped, truncated or rewritten (Docs/Decisions/0312). The default keeps none.
+package struct RetirementLimits: Equatable, Sendable {
+  /// A stored table that is kept.
+  package struct Candidate: Sendable {
+    /// The commit that has ended its use.
+    package var retiredAt: Timestamp
+    /// When this process learned of that.
+    package var seenAt: Instant
+    package var bytes: UInt64
+
+    package init(retiredAt: Timestamp, seenAt: Instant, bytes: UInt64) {
+      self.retiredAt = retiredAt
+      self.seenAt = seenAt
+      self.bytes = bytes
+    }
+  }
+
+  package var time: Nanoseconds
+  /// The number of stored tables, and their total size.
+  package var count: Int
+  package var bytes: UInt64
+
+  package init(time: Nanoseconds = .zero, count: Int = 0, bytes: UInt64 = 0) {
+    self.time = time
+    self.count = count
+    self.bytes = bytes
+  }
+
+  /// Returns for each candidate whether it can stay. The most recent ones are preferred, and one that is too large displaces no other.
+  package func admitted(_ candidates: [Candidate], at now: Instant) -> [Bool] {
+    var stays = [Bool](repeating: false, count: candidates.count)
+    var left = self
+    for position in candidates.indices.sorted(by: { (candidates[$0].retiredAt, $0) > (candidates[$1].retiredAt, $1) }) {
+      let candidate = candidates[position]
+      guard now < candidate.seenAt + time, left.count > 0, candidate.bytes <= left.bytes else { continue }
+      left.count -= 1
+      left.bytes -= candidate.bytes
+      stays[position] = true
+    }
+    return stays
+  }
+}

@@ -1,0 +1,111 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Withholds from `StorageSweeper` the stored tables that reads of the past and restores may still need (Docs/Decisions/0312).
+///
+/// The transaction that ends the use of a stored table writes the row `CatalogKey.retained`, which exists until the table is removed.
+/// The table's age is the time since this process has first read that row. A restart can therefore only prolong it.
+///
+///     unknown ─► kept ─► released ─► removed by the sweeper
+///
+/// Invariant: a table that is kept is no candidate of the sweeper, so it costs nothing until it is released.
+final class RetainedStorage {
+  private struct Entry {
+    let database: DatabaseDescriptor
+    let id: OID
+    var candidate: RetirementLimits.Candidate
+    var isMeasured = false
+  }
+
+  private let session: SessionState
+  /// By the name of the stored table.
+  private var kept = SortedMap<String, Entry>()
+  /// The names of those that are left to the sweeper. Iterated only where the order does not matter.
+  private var released: Set<String> = []
+
+  /// Bounds the work of a node's event loop.
+  private static let tablesPerRequest = 32
+
+  init(_ session: SessionState) { self.session = session }
+
+  var isEmpty: Bool { kept.isEmpty }
+
+  func isKept(_ stored: Table) -> Bool { kept[stored.name] != nil }
+
+  /// Starts to keep the stored tables of a database that have a record, unless all of `unused` are known already. It includes those of
+  /// other lanes, because the limits concern all of them together.
+  func notice(_ unused: [Table], of database: DatabaseDescriptor, token: String, in catalog: CatalogTable) throws {
+    guard session.node.directory.clusterVersion >= .fourth, unused.contains(where: isUnknown) else { return }
+    var found: [(id: OID, stored: Table)] = []
+    let states = try session.node.autonomously { storage in
+      var ids: [OID] = []
+      try storage.scan(catalog.retained, .never) { page in
+        for case (.retained(let id), _) in page.compactMap(catalog.decode) { ids.append(id) }
+      }
+      found = ids.flatMap { id in
+        let tables = session.node.directory.tables(withPrefix: StorageName.start(token: token, id: id))
+        return tables.filter(isUnknown).map { (id: id, stored: $0) }
+      }
+      return try found.isEmpty ? [] : storage.inspect(found.map { catalog.key(.retained($0.id)) }, .snapshot)
+    }
+    for ((id, stored), state) in zip(found, states) {
+      let candidate = RetirementLimits.Candidate(
+        retiredAt: state.version ?? .zero, seenAt: session.node.host.now, bytes: 0)
+      kept[stored.name] = Entry(database: database, id: id, candidate: candidate)
+    }
+  }
+
+  private func isUnknown(_ stored: Table) -> Bool { !isKept(stored) && !released.contains(stored.name) }
+
+  /// Releases what exceeds the limits, and returns the claims that the sweeper has to examine for it.
+  func release(beyond limits: RetirementLimits) -> [(database: DatabaseDescriptor, claim: CatalogKey)] {
+    let directory = session.node.directory
+    released = released.filter { directory.table(named: $0) != nil }
+    for name in Array(kept.keys) where directory.table(named: name) == nil { kept[name] = nil }
+    if limits.count > 0 { measure() }
+    let names = Array(kept.keys)
+    let stays = limits.admitted(kept.values.map(\.candidate), at: session.node.host.now)
+    var claims: [(database: DatabaseDescriptor, claim: CatalogKey)] = []
+    for (name, stays) in zip(names, stays) where !stays {
+      guard let entry = kept[name].take() else { continue }
+      released.insert(name)
+      claims.append((entry.database, .claim(entry.id)))
+    }
+    publish()
+    return claims
+  }
+
+  /// Forgets all tables. The next survey finds them again.
+  func reset() {
+    kept = SortedMap()
+    publish()
+  }
+
+  private func publish() {
+    let candidates = kept.values.map(\.candidate)
+    session.node.engine.sweeps.retained = candidates.map(\.seenAt).min().map { since in
+      SweepQueue.Retained(since: since, count: candidates.count, bytes: candidates.reduce(0) { $0 + $1.bytes })
+    }
+  }
+
+  /// A table whose size is unknown counts as empty until a later sweep has measured it.
+  private func measure() {
+    let tables = kept.keys.filter { kept[$0]?.isMeasured == false }.compactMap {
+      session.node.directory.table(named: $0)
+    }
+    for start in stride(from: 0, to: tables.count, by: Self.tablesPerRequest) {
+      let part = tables[start...].prefix(Self.tablesPerRequest)
+      guard let sizes = try? ClusterReport.sizes(ofTables: part.map { $0.id.rawValue }, session) else { return }
+      for (table, bytes) in zip(part, sizes) {
+        kept[table.name]?.candidate.bytes = UInt64(clamping: bytes)
+        kept[table.name]?.isMeasured = true
+      }
+    }
+  }
+}

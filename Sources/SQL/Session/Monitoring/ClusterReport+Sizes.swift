@@ -1,0 +1,23 @@
+import FSAPI
+import FSSQLTypes
+
+extension ClusterReport {
+  /// Asks the nodes for the bytes of keys and values in each of a few stored tables. One replica of each shard counts.
+  ///
+  /// Throws 40001 if no replica of some shard replies.
+  package static func sizes(ofTables tables: [UInt32], _ session: SessionState) throws -> [Int64] {
+    // Other replicas report the shards of an unreachable node, so it needs no warning.
+    let report = try ClusterReport(
+      .tableSizes, argument: DiagnosticRequest.argument(listing: tables), warns: false, session.node, session.notices)
+    // By table and shard. Iterated only where the order does not matter.
+    var largest: [[Int64?]: Int64] = [:]
+    for record in report.records() {
+      let key = [record.integer("table"), record.integer("shard")]
+      largest[key] = max(largest[key] ?? -1, record.integer("bytes") ?? -1)
+    }
+    guard !largest.values.contains(-1) else {
+      throw SQLError(.serializationFailure, "a shard has not reported its size")
+    }
+    return tables.map { table in largest.filter { $0.key[0] == Int64(table) }.values.reduce(0, +) }
+  }
+}
