@@ -304,14 +304,15 @@ import FSTables
       epoch: replica.machine.span.epoch)
   }
 
-  /// The number and size of the old row versions, and the size of the change indexes, in all replicas.
+  /// The number and size of the old row versions, and the size of the change indexes, in all replicas. The system shard's
+  /// index has only time marks, which do not count.
   package var retained: (versions: UInt64, versionBytes: UInt64, changeBytes: UInt64) {
     var sums = (versions: UInt64(0), versionBytes: UInt64(0), changeBytes: UInt64(0))
     for replica in replicas {
       let totals = replica.machine.totals
       sums.versions += totals.history.records
       sums.versionBytes += totals.history.bytes
-      sums.changeBytes += totals.changes.bytes
+      if replica !== lane.system { sums.changeBytes += totals.changes.bytes }
     }
     return sums
   }

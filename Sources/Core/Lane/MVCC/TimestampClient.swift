@@ -82,8 +82,8 @@ package final class TimestampClient {
   private var isGranting = false
   /// Counts the timestamps that each node uses, so that the oracle can move to the node with the most writes.
   private var census = WriteCensus(at: .zero)
-  /// Whether the oracle has served anything but the system shard since `takeActivity`.
-  private var hasServed = false
+  /// Whether the oracle has served anything but the system shard since `forgetActivity`.
+  package private(set) var hasActivity = false
 
   /// With this many in flight, a batch waits for at most a quarter of a round trip under a steady load.
   private static let requestsMax = 4
@@ -100,11 +100,7 @@ package final class TimestampClient {
     oracle.isLow(at: committed, upperHalf: lane.catalog.usesUpperTimestamps)
   }
 
-  /// Returns whether the oracle has served anything but the system shard since the previous call.
-  package func takeActivity() -> Bool {
-    defer { hasServed = false }
-    return hasServed
-  }
+  package func forgetActivity() { hasActivity = false }
 
   package func restartCensus() { census = WriteCensus(at: lane.now) }
   func countOwnDemand(_ count: Int) { census.own &+= UInt64(count) }
@@ -123,7 +119,7 @@ package final class TimestampClient {
   func takeTimestamps(_ count: Int, for replica: Replica) -> Timestamp? {
     // The system shard needs no lease: if its entry commits, no other node can have led it in the meantime.
     guard replica === system || system.raft.canServeRead(at: lane.now) && knowsLinkState else { return nil }
-    if replica !== system { hasServed = true }
+    if replica !== system { hasActivity = true }
     #if PLANTED_BUGS
       if PlantedBug.prefetchedCommand.isPlanted, replica !== system { return takePrefetching(count, for: replica) }
     #endif
@@ -148,7 +144,7 @@ package final class TimestampClient {
   /// Returns a timestamp if this node runs the oracle.
   func takeFromLocalOracle() -> Timestamp? {
     guard system.isLeader, system.raft.canServeRead(at: lane.now), knowsLinkState else { return nil }
-    hasServed = true
+    hasActivity = true
     return takeTimestamps(1)
   }
 
@@ -165,7 +161,7 @@ package final class TimestampClient {
   /// Serves a timestamp request from another node or from this one. The reply has a body if the cluster is fenced.
   func performTakeTimestamps(_ count: UInt32) -> Reply {
     guard knowsLinkState, let first = takeTimestamps(Int(count)) else { return Reply(.overloaded) }
-    hasServed = true
+    hasActivity = true
     lane.statistics.oracleRequests += 1
     var reply = Reply(outcome: .result, body: lane.rejectsClientWrites ? [1] : [])
     reply.snapshot = first

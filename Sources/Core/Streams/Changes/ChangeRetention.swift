@@ -4,8 +4,8 @@ import FSSchema
 import FSTables
 
 /// Keeps what the subscriptions need, and no more. A shard's leader trims and stops its change index. The system shard's
-/// leader also records the time, and closes and releases the dropped tables that are kept for their changes. A node
-/// whose disk is full releases such tables too.
+/// leader also records the time, for feeds and for reads of the past (Docs/Decisions/0310). It closes and releases the
+/// dropped tables that are kept for their changes. A node whose disk is full releases such tables too.
 ///
 /// Invariant: at most one command for each shard, and one step for each table, is in flight.
 package final class ChangeRetention {
@@ -27,12 +27,20 @@ package final class ChangeRetention {
   private var tablesCheck = (at: Instant.zero, generation: UInt64(0))
   /// The same for time marks.
   private var lastMark = (nextAt: Instant.zero, generation: UInt64(0))
+  /// The system shard's term at this node's last mark.
+  private var markedTerm = Term.zero
+  /// The system shard's version just before a mark that has yet to outlast the history, and when that mark was made.
+  private var agingMark: (since: Instant, predecessor: Timestamp)?
+  /// No time within the history maps to a mark up to this timestamp.
+  private var marksExpiredThrough = Timestamp.zero
   private var nextNoticeAt = Instant.zero
 
   private static let noticeInterval = Nanoseconds.seconds(10)
   private static let commandTime = Nanoseconds.seconds(2)
   private static let trimInterval = Nanoseconds.seconds(1)
   private static let markInterval = Nanoseconds.seconds(1)
+  /// How much longer than the history the marks are kept at least.
+  private static let markGrace = Nanoseconds.seconds(60)
   private static let retryInterval = Nanoseconds.milliseconds(100)
   /// An index of this size is kept even on a full disk, so that consumers that are up to date can continue.
   private static let protectedBytes: UInt64 = 4 << 20
@@ -90,9 +98,11 @@ package final class ChangeRetention {
     #if PLANTED_BUGS
       if PlantedBug.neededChangesTrimmed.isPlanted, cursor != nil { cursor = replica.latestVersion }
     #endif
+    var neededAfter = cursor ?? replica.latestVersion
+    if isSystem, marksHistory { neededAfter = min(neededAfter, marksExpiredThrough) }
     let command = CaptureCommand(
-      isCapturing: cursor != nil && !isSystem, catalogVersion: lane.system.latestVersion,
-      neededAfter: cursor ?? replica.latestVersion, bytesMax: bytesMax(of: replica))
+      isCapturing: cursor != nil && !isSystem, catalogVersion: lane.system.latestVersion, neededAfter: neededAfter,
+      bytesMax: bytesMax(of: replica))
     let isOutdated =
       command.catalogVersion >= index.catalogVersion
       && (index.isCapturing && cursor == nil || index.bytes > 0 && command.neededAfter > index.completeAfter)
@@ -161,21 +171,43 @@ package final class ChangeRetention {
   /// Called at the end of each turn.
   @inline(__always) package func work() {
     if seen != lane.catalog.subscriptions { subscriptionsChanged() }
-    if !seen.isEmpty, lane.now >= lastMark.nextAt, lane.system.isLeader { markTime() }
+    if lane.now >= lastMark.nextAt, lane.system.isLeader, !seen.isEmpty || marksHistory { markTime() }
     if !lane.catalog.retained.isEmpty, lane.now >= tablesCheck.at || lane.catalog.generation != tablesCheck.generation {
       maintainTables()
     }
   }
 
-  /// Records the time if timestamps have been issued, or tables have changed, since the last mark.
+  /// Whether every time within the history needs a mark, also without subscriptions.
+  private var marksHistory: Bool { lane.settings.historyRetention > .zero && lane.catalog.clusterVersion >= .fourth }
+
+  /// Records the time if timestamps have been issued, or tables have changed, since the last mark. A new leader always records it,
+  /// because its predecessor may have issued timestamps after its own last mark.
   private func markTime() {
     let (system, generation) = (lane.system, lane.catalog.generation)
-    guard !system.raft.isTransferring, !system.lacksState, spaceBudget.hasSpaceForInternalCommands(of: system),
-      timestamps.takeActivity() || generation != lastMark.generation
+    let isNewLeader = system.raft.term != markedTerm && marksHistory
+    // Without a committed entry, the mark would wait for its timestamp, and later commits could precede it.
+    guard isNewLeader || timestamps.hasActivity || generation != lastMark.generation, !system.raft.isTransferring,
+      !system.lacksState, system.raft.committedInTerm != nil, spaceBudget.hasSpaceForInternalCommands(of: system)
     else { return }
+    timestamps.forgetActivity()
     lastMark = (lane.now + Self.markInterval, generation)
+    markedTerm = system.raft.term
+    if marksHistory {
+      ageMarks()
+      // An idle lane needs a turn for the next mark, which would otherwise date the last commits too late.
+      lane.tasks.at(lastMark.nextAt) {}
+    }
     lane.commands.markTime(lane.wallTime)
     proposer.proposeInternal(system)
+  }
+
+  /// Precedes a mark. Marks expire by elapsed time, so that a wrong clock removes none, and last up to twice as long as the history.
+  private func ageMarks() {
+    if let aging = agingMark {
+      guard lane.now - aging.since >= lane.settings.historyRetention + Self.markGrace else { return }
+      marksExpiredThrough = aging.predecessor
+    }
+    agingMark = (lane.now, lane.system.latestVersion)
   }
 
   private func maintainTables() {

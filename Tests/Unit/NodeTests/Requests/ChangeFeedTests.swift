@@ -196,7 +196,8 @@ import Testing
     #expect(try feed.read() == [] && feed.problem?.code == .subscriptionNotFound)
     world.harness.pass(.seconds(2))
     try world.execute(put(1, "a"))
-    #expect(world.harness.machines[0].node.replicaSet.replicas.allSatisfy { !$0.machine.totals.changes.isActive })
+    let userShards = world.harness.machines[0].node.replicaSet.replicas.dropFirst()
+    #expect(userShards.allSatisfy { !$0.machine.totals.changes.isActive })
   }
 
   @Test func aFeedWithoutASubscriptionCanResumeOnlyWithinTheRetentionTime() throws {
