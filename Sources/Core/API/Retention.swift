@@ -8,8 +8,11 @@ package struct Retention: Sendable {
 
   /// Whether this node rejects writes for lack of disk space.
   package let isDiskFull: Bool
+  /// The setting `history-retention`.
+  package let historyDuration: Nanoseconds
 
-  package init(_ catalog: Catalog = Catalog(), isDiskFull: Bool = false) {
+  package init(_ catalog: Catalog = Catalog(), isDiskFull: Bool = false, historyDuration: Nanoseconds = .zero) {
+    self.historyDuration = historyDuration
     self.catalog = catalog
     self.isDiskFull = isDiskFull
   }
@@ -28,6 +31,14 @@ package struct Retention: Sendable {
   package func pins(including table: TableID) -> [Timestamp] {
     guard let createdAt = catalog.placement(table)?.createdAt else { return [] }
     return catalog.pins.map(\.version).filter { $0 >= createdAt }
+  }
+
+  /// Returns the user who has pinned a snapshot, or nil if it is not pinned.
+  package func owner(ofPin snapshot: Timestamp) -> String? { catalog.pins.first { $0.version == snapshot }?.owner }
+
+  /// Whether a stored table had been created by a timestamp. A later one with the same name would seem to have been empty.
+  package func existed(_ table: TableID, at snapshot: Timestamp) -> Bool {
+    catalog.placement(table).map { $0.createdAt <= snapshot } ?? false
   }
 
   /// Returns the name of a table, which may have been dropped. Returns nil once it has been removed.

@@ -35,8 +35,9 @@ package enum SessionCall: Sendable {
   /// Lets garbage collection pass the snapshots that a read committed slot has used so far. It needs no transaction.
   case releaseSnapshot
   /// Makes a transaction that has not read yet continue as if it had begun at this snapshot. Fails with `mismatch` unless the
-  /// transaction that began at `exporter`, and protects the snapshot, is known to be active.
-  indirect case importSnapshot(Timestamp, exporter: Timestamp)
+  /// transaction that began at `exporter`, and protects the snapshot, is known to be active. Without an exporter, the versions
+  /// may be gone, and reads then fail with `snapshot-too-old`.
+  indirect case importSnapshot(Timestamp, exporter: Timestamp?)
   /// Lists the commands that may still read, oldest first. Each sees the writes before the first call that has listed it.
   case setCommands([CommandNumber])
   /// Fails with `mismatch` unless the key has this row. Without a lock, the key must be that of a catalog's version. With a lock,

@@ -169,7 +169,7 @@ package final class NodeSession: LocalSession {
     let slot = slot(active.request.slot)
     switch call {
     case .begin, .beginWithoutSnapshot, .join: rollBackTransaction(in: slot)
-    case .importSnapshot(_, let exporter):
+    case .importSnapshot(_, let exporter?):
       guard components.monitor.hasTransaction(begunAt: exporter) else { return finish(active, .mismatch) }
     default: slot.command = active.request.command
     }
@@ -285,7 +285,9 @@ package final class NodeSession: LocalSession {
       results: active.results, failure: failure, directory: components.directories.directory, oldestSnapshot: nil)
     if case .refreshDirectory = active.request.calls.first {
       reply.oldestSnapshot = components.monitor.oldestSnapshot
-      reply.retention = Retention(lane.catalog, isDiskFull: components.spaceBudget.lacksDiskSpace)
+      reply.retention = Retention(
+        lane.catalog, isDiskFull: components.spaceBudget.lacksDiskSpace, historyDuration: lane.settings.historyRetention
+      )
     }
     if active.request.reportsShards {
       reply.shards = Set(zip(active.request.calls, active.results).flatMap(keysRead).map(components.client.shard))

@@ -215,7 +215,7 @@ final class SessionCalls {
       slot.use(timestamp)
       finish(nil)
     case .importSnapshot(let timestamp, let exporter):
-      guard exporter <= timestamp, timestamp <= transaction.id.begin else { return done(.failure(.mismatch)) }
+      guard exporter ?? .zero <= timestamp, timestamp <= transaction.id.begin else { return done(.failure(.mismatch)) }
       transaction.firstSnapshot = timestamp
       slot.use(timestamp)
       finish(nil)

@@ -93,6 +93,8 @@ package enum PredefinedRole: String, CaseIterable, Sendable {
   case administration = "fs_admin"
   case backup = "fs_backup"
   case changes = "fs_changes"
+  /// Reads the past of the tables that it can read now.
+  case history = "fs_history"
   /// Reads the audit log.
   case audit = "fs_audit"
   /// Has no use for its privileges on a table: they select the accesses that are audited.
@@ -103,7 +105,7 @@ package enum PredefinedRole: String, CaseIterable, Sendable {
       switch self {
       case .administration: [.monitor, .signalBackend]
       case .monitor: [.readAllSettings, .readAllStatistics]
-      case .backup: [.readAllData, .changes]
+      case .backup: [.readAllData, .changes, .history]
       default: []
       }
     return Role(name: rawValue, memberships: included.map { .init(role: $0.rawValue, grantor: Role.administratorName) })

@@ -134,6 +134,11 @@ package struct Securable: Sendable {
     return (defaultsSchema ?? parts.dropFirst().first)?.isTemporary == true
   }
 
+  /// The OID of a function or a procedure.
+  package var routine: OID? {
+    kind == .function ? key.split(separator: "/").dropFirst(2).first.flatMap { OID($0) } : nil
+  }
+
   package var description: String { "\(kind.rawValue) \(name)" }
 }
 

@@ -77,6 +77,7 @@ struct PropertyEditor {
   }
 
   private func set(_ name: String, to value: String, in defaults: inout SessionDefaults) throws {
+    try PastSetting.checkCanStore(name)
     let changed = try Settings().setting(name, to: value)
     let canonical = try changed.get(name).name
     try checkCanStore(name)

@@ -172,6 +172,9 @@ struct RoleEditor {
       guard ![.databaseOwner, .audited].contains(PredefinedRole(rawValue: role.name)) else {
         throw SQLError(.invalidGrantOperation, "role \"\(role.name)\" cannot have explicit members")
       }
+      if role.name == PredefinedRole.history.rawValue {
+        try session.node.require(.fourth, for: "the role \(role.name)")
+      }
       for name in members {
         var member = try member(name)
         guard !editor.policy.roles(of: role.name, onlyInherited: false).contains(name) else {

@@ -164,6 +164,7 @@ struct RoutineDeclaration {
   }
 
   private func setting(_ name: String, _ values: [String]?) throws -> RoutineDescriptor.Setting {
+    try PastSetting.checkCanStore(name)
     try session.access.checkCanSet(name)
     let value = try values.map { try Settings.value(of: name, listing: $0) } ?? session.show(name).value
     let changed = try session.settings.current.setting(name, to: value)

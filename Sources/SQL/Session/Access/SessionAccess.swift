@@ -295,6 +295,7 @@ package final class SessionAccess {
     let transaction = session.transaction
     let object = Securable(routine, in: transaction.database)
     try require(anyOf: .execute, on: object)
+    if transaction.readsPast { try PastAccess(session).checkUnchanged(routine.oid, object.description) }
     guard routine.isSecurityDefiner, !isAdministrator else { return }
     // A running statement keeps its routines, also after a nested statement has loaded a newer catalog.
     var latest = transaction.catalog.routine(routine.oid)
@@ -368,6 +369,7 @@ package final class SessionAccess {
 
   /// Checks that the privileges apply to a plan whose catalog may be much older than they are.
   @inline(never) private func checkDefinitions(for requirements: [Requirement], in transaction: SQLTransaction) throws {
+    guard !transaction.readsPast else { return try PastAccess(session).check(requirements) }
     guard let superseded = try supersededDefinitions(evenUnderSamePolicy: false) else { return }
     do { try superseded.check(requirements) } catch {
       let planned = transaction.stored

@@ -46,10 +46,14 @@ package final class Session {
     if state.identity.database == .standard { tracker.noteDatabase() }
     do {
       try InitialSettings(state.access, state.settings, state.notices, state.node).apply(
-        node: nodeDefaults, client: parameters, ignoredInDatabase: ignoredInDatabase)
+        node: nodeDefaults, client: parameters.filter { !PastSetting.isNamed($0.0) },
+        ignoredInDatabase: ignoredInDatabase)
       try state.access.authorize([
         Requirement(object: Securable(state.identity.database), privileges: .connect, role: authority.role)
       ])
+      if let (_, time) = parameters.last(where: { PastSetting.isNamed($0.0) }) {
+        try PastSetting(state).setInitial(to: time)
+      }
     } catch {
       state.access.audit(SQLError(error))
       throw error

@@ -126,6 +126,9 @@ final class StatementDispatcher {
   @inline(never) private func run(
     _ syntax: Syntax.Statement, of statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int
   ) throws -> StatementResult {
+    if let command = syntax.commandRefusedInPast, session.openTransaction().readsPast {
+      throw PastSetting.readOnlyError(command)
+    }
     switch syntax {
     case .query, .modification, .transaction: preconditionFailure("the caller runs these statements")
     case .explain(.execute(let name, let arguments), let options):
@@ -461,6 +464,8 @@ final class StatementDispatcher {
       let current = try session.settings.initial.withUsers(of: session.settings.current)
       let committed = try session.settings.initial.withUsers(of: session.settings.committed)
       session.openTransaction()
+      // A pool's query that resets a connection must not fail. If it comes too late, it affects only later transactions.
+      if PastSetting(session).isChangeable { session.transaction.choose(past: current.pastSnapshot) }
       session.settings.values = (current, committed)
       session.settings.version += 1
       return
@@ -513,6 +518,19 @@ extension Syntax.Statement {
     case .maintenance(_, let tables, _): (1...Syntax.laneListLengthMax).contains(tables.count)
     case .set, .show, .prepare, .execute, .deallocate(.some), .notification, .unsupported: true
     default: false
+    }
+  }
+
+  /// The name of a utility statement that has effects, including those that other read-only transactions allow.
+  fileprivate var commandRefusedInPast: String? {
+    switch self {
+    case .definition(let definition): definition.tag
+    case .access(let change): change.tag
+    case .maintenance(let tag, _, _): tag
+    case .subscription(let command): command.tag
+    case .notification(.unlisten): nil
+    case .notification(let command): command.tag
+    default: nil
     }
   }
 

@@ -59,11 +59,13 @@ package struct InitialSettings {
     let levels: [(database: OID, role: String?, source: String)] = [
       (0, nil, "global"), (database, nil, "database"), (0, role, "user"), (database, role, "database user"),
     ]
-    return levels.flatMap { level in
+    let stored: [(name: String, value: String, source: String)] = levels.flatMap { level in
       SessionDefaults(database: level.database, role: level.role, in: policy).assignments.map {
         ($0.name, $0.value, level.source)
       }
     }
+    // Release 1.2 could store it as a custom parameter.
+    return stored.filter { !PastSetting.isNamed($0.name) }
   }
 
   private func set(_ name: String, to value: String, source: String) throws {

@@ -28,7 +28,7 @@ package final class CachedQuery: ResultCollector {
     guard plan.isCacheable, session.settings.current.usesResultCache, case let transaction = session.transaction,
       !transaction.storage.hasWritten, transaction.definitions.changes?.droppedStorage.isEmpty != false,
       session.temporary.schema == nil,
-      transaction.storage.isolation != .serializable, transaction.definitions.adopted == nil,
+      transaction.storage.isolation != .serializable, transaction.definitions.adopted == nil, !transaction.readsPast,
       case let size = parameters.reduce(512 + statement.text.count, { $0 + $1.byteCount }), size <= keyBytesMax
     else { return nil }
     let values = OuterValues(values: parameters)

@@ -12,7 +12,7 @@ import FSSQLTypes
 /// type, or if a view has been replaced. `SessionAccess.authorize(callOf:)` applies the rule to SECURITY DEFINER functions.
 ///
 /// Only a role that owns both versions of a relation may use the old one. The owner of a view or of a function does not lend
-/// that exemption to its callers, whose grants were made for the latest definitions too.
+/// that exemption to its callers, whose grants were made for the latest definitions too. A read of the past exempts only superusers.
 ///
 /// Invariant: the latest catalog is read after the policy, so it has every change that has preceded a grant.
 package final class SupersededDefinitions {
@@ -21,7 +21,7 @@ package final class SupersededDefinitions {
   private let principal: Principal
   /// The role that gets the results. It differs from `principal` while the session acts as an owner.
   private let recipient: Principal
-  private let latest: StoredCatalog
+  let latest: StoredCatalog
 
   /// Returns nil if the transaction's catalog is the latest.
   init?(of transaction: SQLTransaction, for principal: Principal, recipient: String) throws {
@@ -83,12 +83,13 @@ package final class SupersededDefinitions {
     return requirement.columns?.selected.isDisjoint(with: Self.droppedColumns(of: old, in: new)) == false
   }
 
-  /// Whether the old version has the rows of a partition or a child that is now outside it. Dropping one only deletes rows.
+  /// Whether the old version has the rows of a partition or a child that is now outside it. Dropping one only deletes rows,
+  /// except for a read of the past.
   private func hasLostTableBelow(_ old: Relation, _ new: Relation) -> Bool {
     guard case .table(let before) = old, case .table(let after) = new else { return false }
     let remaining = Set(latest.tables(below: after).map(\.oid))
     return transaction.stored.tables(below: before).contains {
-      !remaining.contains($0.oid) && isShared($0.oid) && latest.relation($0.oid) != nil
+      !remaining.contains($0.oid) && isShared($0.oid) && (latest.relation($0.oid) != nil || transaction.readsPast)
     }
   }
 
@@ -120,7 +121,8 @@ package final class SupersededDefinitions {
     guard isShared(oid), let old = transaction.stored.relation(oid) else { return nil }
     let new = latest.relation(oid)
     let isExempt = [user, recipient].allSatisfy { role in
-      role.isSuperuser || [old, new ?? old].allSatisfy { role.inherits($0.owner, in: transaction.database.oid) }
+      guard !transaction.readsPast else { return role.isSuperuser }
+      return role.isSuperuser || [old, new ?? old].allSatisfy { role.inherits($0.owner, in: transaction.database.oid) }
     }
     return isExempt ? nil : (old, new)
   }

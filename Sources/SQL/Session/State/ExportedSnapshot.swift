@@ -7,7 +7,8 @@ import FSSQLTypes
 /// `pg_export_snapshot` and SET TRANSACTION SNAPSHOT (Docs/Decisions/0125).
 ///
 /// A snapshot is a timestamp, which is valid on every node. Its identifier has three hexadecimal numbers: that timestamp, the begin of
-/// the exporting transaction, and the database's OID.
+/// the exporting transaction, and the database's OID. A snapshot of the past precedes its transaction, and only a transaction that reads
+/// the past can import it.
 package enum ExportedSnapshot {
   /// Covers the delay with which a node learns of another node's transactions.
   private static var reportWait: Nanoseconds { .seconds(2) }
@@ -17,7 +18,7 @@ package enum ExportedSnapshot {
     guard transaction.savepointCount == 0 else {
       throw SQLError(.activeTransaction, "cannot export a snapshot from a subtransaction")
     }
-    guard transaction.storage.fixedSnapshot == nil else {
+    guard transaction.storage.fixedSnapshot == nil || transaction.readsPast else {
       throw SQLError.unsupported("exporting an imported snapshot", hint: "Use its original identifier.")
     }
     let (snapshot, exporter) = try transaction.storage.exportSnapshot()
@@ -33,10 +34,14 @@ package enum ExportedSnapshot {
       hint: "A snapshot can be imported only while the transaction that has exported it is open.")
     let numbers = identifier.prefix(100).split(separator: "-").map { UInt64($0, radix: 16) }
     guard numbers.count == 3, let snapshot = numbers[0], let exporter = numbers[1], let database = numbers[2],
-      exporter <= snapshot
+      exporter <= snapshot || transaction.readsPast
     else { throw invalid }
     guard database == UInt64(transaction.database.oid) else {
       throw SQLError(.featureNotSupported, "cannot import a snapshot from a different database")
+    }
+    if transaction.readsPast {
+      guard try Timestamp(snapshot) <= transaction.node.takeTimestamp() else { throw invalid }
+      return transaction.choose(past: Timestamp(snapshot))
     }
     let deadline = transaction.node.host.now + reportWait
     while try !transaction.importSnapshot(Timestamp(snapshot), exporter: Timestamp(exporter)) {

@@ -43,6 +43,8 @@ package final class SessionState: CatalogContext {
   package var seededRandom: SeededRandom?
   package var orderedUUIDs = OrderedUUIDs()
   package var currentTransaction: SQLTransaction?
+  /// The timestamp of the last commit that has locked or written rows.
+  package internal(set) var lastCommit: Timestamp?
 
   private(set) lazy var regularExpressions = RegularExpressionCache(memory)
   private(set) lazy var parsedArguments = ParsedArguments()
@@ -128,6 +130,7 @@ package final class SessionState: CatalogContext {
     guard let transaction = currentTransaction else { return }
     try transaction.commit()
     currentTransaction = nil
+    if let timestamp = transaction.storage.commitTimestamp { lastCommit = timestamp }
     if transaction.isReusable { spareTransaction = transaction }
   }
 
@@ -289,6 +292,7 @@ package final class SessionState: CatalogContext {
         hint: "Use ALTER DATABASE … SET or the connection's options, and connect again.")
     }
     openTransaction()
+    if key == PastSetting.name { return try PastSetting(self).set(to: value, isLocal: isLocal) }
     try access.checkCanSet(key)
     if Settings.readsFile(key, for: value) { leaveLane() }
     try settings.set(name, to: value, isLocal: isLocal)

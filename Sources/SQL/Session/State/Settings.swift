@@ -59,6 +59,8 @@ package final class Settings {
   package private(set) var slowStatementThreshold: Nanoseconds?
   package private(set) var isolationLevel = IsolationLevel.readCommitted
   private(set) var isReadOnly = false
+  /// The snapshot that `filestore.as_of` has chosen.
+  private(set) var pastSnapshot: Timestamp?
   private(set) var usesResultCache = true
   /// Whether `session_replication_role` is `replica`.
   private(set) var isReplica = false
@@ -102,6 +104,7 @@ package final class Settings {
     slowStatementThreshold = other.slowStatementThreshold
     isolationLevel = other.isolationLevel
     isReadOnly = other.isReadOnly
+    pastSnapshot = other.pastSnapshot
     usesResultCache = other.usesResultCache
     isReplica = other.isReplica
     usesKernels = other.usesKernels
@@ -161,6 +164,8 @@ package final class Settings {
     Definition("ivfflat.probes", "1") { integer($0, in: 1...32_768) },
     Definition("enable_result_cache", "on", boolean),
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
+    // `PastSetting` has replaced any time with its snapshot.
+    Definition(PastSetting.name, "") { $0.isEmpty || PastTime.snapshot(in: $0) != nil ? $0 : nil },
     Definition("filestore.disabled_rules", "") { $0 },
     Definition("filestore.dump_expiry", "on", boolean),
     Definition("filestore.dump_sharding", "off", boolean),
@@ -436,6 +441,7 @@ package final class Settings {
     case "max_parallel_workers_per_gather":
       parallelWorkers.perScan = Self.constants.allowsParallelScans ? Int(canonical) ?? 0 : 0
     case "session_replication_role": isReplica = canonical == "replica"
+    case PastSetting.name: pastSnapshot = PastTime.snapshot(in: canonical)
     case "enable_result_cache": usesResultCache = canonical == "on"
     case "filestore.disabled_rules": disabledRules = try RuleSet(setting: canonical).union(Self.constants.disabledRules)
     case PostgresVersion.parameterName: postgresVersion = PostgresVersion(setting: canonical) ?? .v15

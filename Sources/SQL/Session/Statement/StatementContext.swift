@@ -261,7 +261,8 @@ extension StatementContext: ExecutionEnvironment {
   package func read(_ table: SystemTableDescriptor, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?) throws
     -> (vectors: [[Datum]], count: Int)
   {
-    try node.engine.builtIns.read(table, positions: positions, keys: keys, session)
+    if session.currentTransaction?.readsPast == true { try PastAccess(session).checkRead(of: table) }
+    return try node.engine.builtIns.read(table, positions: positions, keys: keys, session)
   }
 
   package func read(_ sequence: SequenceDescriptor) throws -> [Datum] {

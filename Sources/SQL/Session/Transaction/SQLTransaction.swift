@@ -34,6 +34,7 @@ package final class SQLTransaction {
   private struct State {
     var characteristics: TransactionCharacteristics
     var hasDirectoryOfSnapshot = false
+    var readsPast = false
     var startTime: Int64
     let initialSettingsVersion: Int
     /// The number of statements that have run with a snapshot.
@@ -94,6 +95,8 @@ package final class SQLTransaction {
     // The mode that the statement had in an earlier transaction does not apply to this one.
     statements.current.readMode = .snapshot
     session.timer.startTransaction(timeout: session.settings.current.transactionTimeout)
+    // The server's own transactions name their level.
+    if isolation == nil, outer == nil, let past = session.settings.current.pastSnapshot { choose(past: past) }
   }
 
   /// Whether `restart` can make this ended transaction as new. One that has only read and written rows qualifies.
@@ -115,13 +118,16 @@ package final class SQLTransaction {
     if !changedRows.isEmpty { changedRows.reset() }
     session.timer.startTransaction(timeout: settings.transactionTimeout)
     statements.current.readMode = .snapshot
+    if let past = settings.pastSnapshot { choose(past: past) }
   }
 
   // MARK: - Characteristics
 
   /// The value of `transaction_isolation`.
   var isolationLevel: IsolationLevel { state.characteristics.isolationLevel }
-  package var isReadOnly: Bool { state.characteristics.isReadOnly }
+  package var isReadOnly: Bool { state.characteristics.isReadOnly || state.readsPast }
+  /// Whether `filestore.as_of` has chosen the snapshot. The node's transaction is then at repeatable read, whatever the level is.
+  package var readsPast: Bool { state.readsPast }
 
   /// In microseconds since 2000.
   package internal(set) var startTime: Int64 {
@@ -150,8 +156,20 @@ package final class SQLTransaction {
   /// Sets `transaction_isolation`, `transaction_read_only` or `transaction_deferrable`.
   func configure(_ name: String, _ value: String) throws {
     let isEarly = isEarly
+    if readsPast, name == "transaction_read_only", TextFormat.boolean(value) == false {
+      throw SQLError(.readOnlyTransaction, "cannot set transaction read-write mode while \(PastSetting.name) is set")
+    }
     try state.characteristics.set(name, to: value, isEarly: isEarly)
-    if isolationLevel.isolation != storage.isolation { restartStorage(isolation: isolationLevel.isolation) }
+    if !readsPast, isolationLevel.isolation != storage.isolation { restartStorage(isolation: isolationLevel.isolation) }
+  }
+
+  /// Makes a transaction that `isEarly` read at a past snapshot, or at the present if that is nil.
+  @inline(never) func choose(past snapshot: Timestamp?) {
+    guard snapshot != nil || readsPast else { return }
+    restartStorage(isolation: snapshot == nil ? isolationLevel.isolation : .repeatableRead)
+    state.readsPast = snapshot != nil
+    state.hasDirectoryOfSnapshot = false
+    if let snapshot { storage.readPast(at: snapshot) }
   }
 
   /// The value of `transaction_deferrable`. A read-only transaction never fails with a conflict, so it never has to wait.
@@ -159,13 +177,15 @@ package final class SQLTransaction {
     try state.characteristics.deferral ?? (initialSettings.get("default_transaction_deferrable").value == "on")
   }
 
-  private var isEarly: Bool { state.statementCount == 0 && savepoints.isEmpty }
+  /// Whether nothing depends on the transaction's snapshot yet.
+  var isEarly: Bool { state.statementCount == 0 && savepoints.isEmpty }
   /// Throws 25006 in a read-only transaction or on a standby.
   package func checkWritable(_ command: String) throws {
     guard isReadOnly || node.isStandby else { return }
     // The cluster may have been promoted since the last request.
     if !isReadOnly { try node.perform(.refreshDirectory) }
     guard isReadOnly || node.isStandby else { return }
+    guard !readsPast else { throw PastSetting.readOnlyError(command) }
     throw SQLError(
       .readOnlyTransaction, "cannot execute \(command) in a read-only transaction",
       hint: node.isStandby ? "This cluster is a standby. Connect to the primary." : nil)
@@ -184,9 +204,10 @@ package final class SQLTransaction {
   /// Whether `catalog` may have changes that other sessions do not see.
   package var hasPrivateCatalog: Bool { definitions.isChanged || definitions.hidesStorage }
 
+  /// The directory is today's, so a read of the past has no implicit tables.
   package var catalog: CatalogSnapshot {
     CatalogSnapshot(
-      stored: stored, directory: database == .standard ? node.directory : nil,
+      stored: stored, directory: database == .standard && !readsPast ? node.directory : nil,
       hidden: definitions.changes?.hiddenTables ?? [], context: session)
   }
 
@@ -210,12 +231,15 @@ package final class SQLTransaction {
     node.updateDirectory()
     try renewSnapshot()
     // At the other levels, even a statement that reads nothing fixes the snapshot.
-    if storage.isolation != .readCommitted, storage.beginTimestamp == nil { try storage.execute([]) }
+    guard storage.isolation != .readCommitted else { return }
+    if readsPast { try PastAccess(session).checkRole() }
+    if storage.beginTimestamp == nil { try storage.execute([]) }
+    if readsPast { try confirmCatalog() }
   }
 
   /// Whether the transaction keeps one snapshot, and has not used it yet.
   package var canRestartSnapshot: Bool {
-    storage.isolation != .readCommitted && storage.outer == nil && isEarly
+    storage.isolation != .readCommitted && storage.outer == nil && isEarly && !readsPast
   }
 
   /// Fixes the snapshot at the present, even if the node's transaction has begun, and returns it.
@@ -281,7 +305,7 @@ package final class SQLTransaction {
   /// Arranges for the next request to check the catalog with which a plan was made, and to lock the tables that it changes.
   package func prepare(for plan: StatementPlan) throws {
     if !plan.lockedTables.isEmpty, isReadOnly || node.isStandby {
-      for locked in plan.lockedTables where !isReadOnly || !locked.table.oid.isTemporary {
+      for locked in plan.lockedTables where !isReadOnly || !locked.table.oid.isTemporary || readsPast {
         try checkWritable(locked.command)
       }
     }

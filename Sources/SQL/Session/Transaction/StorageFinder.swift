@@ -23,7 +23,9 @@ struct StorageFinder {
       throw SQLError(.serializationFailure, "table \"\(table.name)\" is being replicated to this standby")
     }
     // Named storage is dropped without waiting for older snapshots, and so was all storage while the cluster was a standby.
-    guard try latestRow(.version) == transaction.stored.version else { throw Self.changed(table) }
+    guard try latestRow(.version) == transaction.stored.version else {
+      throw transaction.readsPast ? SQLError.pastStorageIsGone(of: table, index: index) : Self.changed(table)
+    }
     throw SQLError(
       .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
       detail: "There is no stored table \(index?.storage ?? table.storage) in its format.")

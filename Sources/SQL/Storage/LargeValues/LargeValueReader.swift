@@ -82,11 +82,33 @@ package final class LargeValueReader {
     _ environment: any StorageEnvironment
   ) throws -> [Datum] {
     guard layout.hasPointers(row) else { return try layout.decode(key: key, row: row, with: decoder) }
+    return try decode(key: key, row: row, with: decoder, in: layout) {
+      try values($0, of: layout, from: source, environment)
+    }
+  }
+
+  /// Like the other `decode`, for a row that was not read in the statement's transaction.
+  package func decode(
+    _ stored: KeyedRow, with decoder: TupleDecoder, in layout: TableLayout, _ environment: any StorageEnvironment,
+    fetch: Fetch
+  ) throws -> [Datum] {
+    guard layout.hasPointers(stored.row) else {
+      return try layout.decode(key: stored.key, row: stored.row, with: decoder)
+    }
+    return try decode(key: stored.key, row: stored.row, with: decoder, in: layout) {
+      try values($0, of: layout, environment, fetch: fetch)
+    }
+  }
+
+  private func decode(
+    key: [UInt8], row: [UInt8], with decoder: TupleDecoder, in layout: TableLayout,
+    load: ([ValuePointer]) throws -> [Datum]
+  ) throws -> [Datum] {
     var decoded = try layout.decodeInline(key: key, row: row, with: decoder)
     let wanted = try layout.pointers(in: row).compactMap { pointer in
       decoder.index(ofColumn: pointer.column).map { (index: $0, pointer: pointer) }
     }
-    let loaded = try values(wanted.map { $0.pointer }, of: layout, from: source, environment)
+    let loaded = try load(wanted.map { $0.pointer })
     for (place, value) in zip(wanted, loaded) { decoded[place.index] = value }
     return decoded
   }

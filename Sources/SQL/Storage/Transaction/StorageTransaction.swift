@@ -537,6 +537,13 @@ package final class StorageTransaction {
     return (snapshot, beginTimestamp)
   }
 
+  /// Makes a transaction that has not begun read at a timestamp that has been issued, and protect it from then on.
+  package func readPast(at timestamp: Timestamp) {
+    precondition(beginTimestamp == nil && isolation == .repeatableRead, "a read of the past has one snapshot")
+    fixedSnapshot = timestamp
+    deferred.append(.importSnapshot(timestamp, exporter: nil))
+  }
+
   /// Makes a transaction that has not read rows yet use another one's snapshot. Returns false unless that one is known to be active.
   package func importSnapshot(_ timestamp: Timestamp, exporter: Timestamp) throws -> Bool {
     do { try execute([.importSnapshot(timestamp, exporter: exporter)]) } catch is StaleCatalog { return false }

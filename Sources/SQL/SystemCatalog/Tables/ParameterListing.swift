@@ -85,6 +85,7 @@ struct ParameterListing {
     "extra_float_digits": "The precision with which floating-point numbers are printed.",
     "filestore.disabled_rules": "The rules that the optimizer must not use, or all.",
     "filestore.dump_expiry": "Whether pg_dump sees the expiry columns of tables, which PostgreSQL would reject.",
+    "filestore.as_of": "The past time or snapshot at which transactions read. It is empty for the present.",
     "filestore.dump_sharding": "Whether pg_dump sees the options for sharding, which PostgreSQL would reject.",
     "filestore.max_groups":
       "The number of colocation groups in a database from which new schemas and bounds share one.",

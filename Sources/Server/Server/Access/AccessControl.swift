@@ -102,7 +102,9 @@ package final class AccessControl {
 
   /// Returns whether the node may serve an operation on typed storage without a further check. The lease must be valid.
   @inline(__always) func allowsDirectly(_ operation: Operation, _ principal: Principal) -> Bool {
-    operation.allSatisfyTables {
+    // A session finds out how old the snapshot is.
+    if case .snapshot = operation, !principal.has(.history), node.catalog.clusterVersion >= .fourth { return false }
+    return operation.allSatisfyTables {
       principal.directPrivileges(onTypedStorage: $0).isSuperset(of: $1) && isServedByNode($0)
     }
   }
