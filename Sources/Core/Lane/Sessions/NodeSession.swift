@@ -170,7 +170,7 @@ package final class NodeSession: LocalSession {
     let slot = slot(active.request.slot)
     switch call {
     case .begin, .beginWithoutSnapshot, .join: rollBackTransaction(in: slot)
-    case .importSnapshot(_, let exporter):
+    case .importSnapshot(_, let exporter?):
       guard components.monitor.hasTransaction(begunAt: exporter) else { return finish(active, .mismatch) }
     default: slot.command = active.request.command
     }
@@ -288,7 +288,7 @@ package final class NodeSession: LocalSession {
       reply.oldestSnapshot = components.monitor.oldestSnapshot
       reply.retention = Retention(
         lane.catalog, isDiskFull: components.spaceBudget.lacksDiskSpace,
-        retirement: components.historyBudget.retirementLimits())
+        historyDuration: lane.settings.historyRetention, retirement: components.historyBudget.retirementLimits())
     }
     if active.request.reportsShards {
       reply.shards = Set(zip(active.request.calls, active.results).flatMap(keysRead).map(components.client.shard))
