@@ -46,6 +46,7 @@
 //   idempotency records of a converted table, and `SystemRowCache` the recent reads of system tables.
 // - CatalogMemory/: the budget of the catalogs and of the access policy, and the lane's cache of catalogs.
 // - Snapshots/: what a transaction that keeps one snapshot does about the schema changes since then.
+// - Past/: reads at an earlier time, and who may make them.
 // - Statement/: prepared statements, portals, contexts and the timer.
 // - Routines/: the invocation of functions and procedures, the statements inside them, and bodies in SQL.
 // - PlanCache/: the plans that the sessions of a lane share, and the scopes in which they are valid.

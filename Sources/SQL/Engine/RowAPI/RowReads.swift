@@ -63,7 +63,7 @@ struct RowReads {
     }
     return try call.transaction(.repeatableRead, at: snapshot) { transaction in
       let reader = RowReads(call: call, permit: try .forReading(call))
-      if let snapshot { try OldSnapshotGate(call.session).check(snapshot, of: names.compactMap(call.find)) }
+      if let snapshot { try OldSnapshotGate(call.access, transaction).check(snapshot, of: names.compactMap(call.find)) }
       if !reader.permit.isRestricted, !operation.scansIndex, reads.allSatisfy(reader.isEncodedForStorage) {
         try call.requireSQL(among: names)
       }

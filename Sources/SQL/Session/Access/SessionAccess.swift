@@ -275,7 +275,9 @@ package final class SessionAccess {
   /// `statement` has no constants.
   package func authorize(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
     if let unmet = try unmet(requirements) { throw try denial(unmet) }
-    if requirements.contains(where: { $0.privileges.contains(.select) }), let transaction = session.currentTransaction {
+    if let transaction = session.currentTransaction,
+      transaction.readsPast || requirements.contains(where: { $0.privileges.contains(.select) })
+    {
       try checkDefinitions(for: requirements, in: transaction)
     }
     try recordAccess(requirements, statement: statement())
@@ -295,7 +297,7 @@ package final class SessionAccess {
     let transaction = session.transaction
     let object = Securable(routine, in: transaction.database)
     try require(anyOf: .execute, on: object)
-    if transaction.readsPast { try PastAccess(session).checkUnchanged(routine.oid, object.description) }
+    if transaction.readsPast { try PastAccess(self, transaction).checkUnchanged(routine.oid, object.description) }
     guard routine.isSecurityDefiner, !isAdministrator else { return }
     // A running statement keeps its routines, also after a nested statement has loaded a newer catalog.
     var latest = transaction.catalog.routine(routine.oid)
@@ -369,7 +371,7 @@ package final class SessionAccess {
 
   /// Checks that the privileges apply to a plan whose catalog may be much older than they are.
   @inline(never) private func checkDefinitions(for requirements: [Requirement], in transaction: SQLTransaction) throws {
-    guard !transaction.readsPast else { return try PastAccess(session).check(requirements) }
+    guard !transaction.readsPast else { return try PastAccess(self, transaction).check(requirements) }
     guard let superseded = try supersededDefinitions(evenUnderSamePolicy: false) else { return }
     do { try superseded.check(requirements) } catch {
       let planned = transaction.stored

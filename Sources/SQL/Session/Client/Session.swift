@@ -52,7 +52,11 @@ package final class Session {
         Requirement(object: Securable(state.identity.database), privileges: .connect, role: authority.role)
       ])
       if let (_, time) = parameters.last(where: { PastSetting.isNamed($0.0) }) {
-        try PastSetting(state).setInitial(to: time)
+        defer {
+          blocks.rollBack()
+          state.settings.values = (state.settings.initial, state.settings.initial)
+        }
+        try state.pastSetting.setInitial(to: time)
       }
     } catch {
       state.access.audit(SQLError(error))

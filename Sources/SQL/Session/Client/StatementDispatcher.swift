@@ -465,7 +465,7 @@ final class StatementDispatcher {
       let committed = try session.settings.initial.withUsers(of: session.settings.committed)
       session.openTransaction()
       // A pool's query that resets a connection must not fail. If it comes too late, it affects only later transactions.
-      if PastSetting(session).isChangeable { session.transaction.choose(past: current.pastSnapshot) }
+      if session.pastSetting.isChangeable { session.transaction.choose(past: current.pastSnapshot) }
       session.settings.values = (current, committed)
       session.settings.version += 1
       return

@@ -11,27 +11,31 @@ import FSSQLTypes
 /// | Nothing is read that has been dropped, detached or given away since (`SupersededDefinitions`) | Superusers |
 /// | No statistics are read, because they have samples of all of the above | Superusers |
 struct PastAccess {
-  private let session: SessionState
-  private var access: SessionAccess { session.access }
-  private var transaction: SQLTransaction { session.transaction }
+  private let access: SessionAccess
+  private let transaction: SQLTransaction
 
   private static let tablesWithSamples = [
     "pg_statistic", "pg_statistic_ext_data", "pg_stats", "pg_stats_ext", "pg_stats_ext_exprs",
   ]
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ access: SessionAccess, _ transaction: SQLTransaction) {
+    self.access = access
+    self.transaction = transaction
+  }
 
   /// Precedes each statement, because the role may have changed or lost its membership since SET. Throws 42501.
   func checkRole() throws {
-    guard session.statement.actingOwner == nil else { return }
+    // The owner of a SECURITY DEFINER function needs no membership of its own.
+    guard access.identity.user == access.identity.outerUser else { return }
     try access.require(.history, to: "read the past")
   }
 
   /// Checks requirements that are met under the definitions of the past. Throws 42501 or 55000.
   func check(_ requirements: [Requirement]) throws {
+    guard !requirements.isEmpty else { return }
     let policy = try access.policy()
     let current = access.principal(in: policy)
-    let superseded = try SupersededDefinitions(of: transaction, for: current, recipient: session.identity.outerUser)
+    let superseded = try SupersededDefinitions(of: transaction, for: current, recipient: access.identity.outerUser)
     let latest = superseded?.latest ?? transaction.stored
     for requirement in requirements {
       let object = requirement.object

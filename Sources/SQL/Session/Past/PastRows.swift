@@ -21,18 +21,21 @@ package struct PastRows {
     let positions: [Int]
   }
 
-  private let session: SessionState
+  private let access: SessionAccess
+  private let node: NodeClient
+  private let statement: StatementContext
   /// Today's definition.
   private let table: TableDescriptor
   private let catalog: CatalogSnapshot
   private let fields: [Field]
-  private var node: NodeClient { session.node }
-  private var database: DatabaseDescriptor { session.transaction.database }
+  private var database: DatabaseDescriptor { statement.database }
 
   /// `type` is the row type of a table. Throws 42809 otherwise.
-  package init(of type: SQLType, _ session: SessionState) throws {
-    self.session = session
-    catalog = try session.names().catalog
+  package init(of type: SQLType, _ access: SessionAccess, _ node: NodeClient, _ statement: StatementContext) throws {
+    self.access = access
+    self.node = node
+    self.statement = statement
+    catalog = try statement.names().catalog
     guard let fields = type.fields, !type.isDomain, let oid = type.dependency, let table = catalog.table(oid),
       !oid.isTemporary
     else {
@@ -53,9 +56,9 @@ package struct PastRows {
   package func read(at point: PastTime) throws -> () throws -> Datum? {
     node.leaveLane()
     try authorize()
-    let snapshot = try PastResolver(session).snapshot(at: point)
+    let snapshot = try PastResolver(access, node, statement).snapshot(at: point)
     let parts = try parts(at: snapshot)
-    let rows = RowSpool(width: max(fields.count, 1), session.statement)
+    let rows = RowSpool(width: max(fields.count, 1), statement)
     try node.reading(at: snapshot) { storage in
       for part in parts { try scan(part, in: storage, into: rows) }
     }
@@ -71,10 +74,10 @@ package struct PastRows {
   private func authorize() throws {
     let columns = UsedColumns()
     columns.selected = Set(table.columns.map(\.id))
-    var whole = Requirement(object: session.access.securable(.table(table)), privileges: .select, columns: columns)
+    var whole = Requirement(object: access.securable(.table(table)), privileges: .select, columns: columns)
     whole.unfilteredTable = table
-    let usage = session.cachedNames.usage(ofSchemaOf: .table(table), in: database)
-    try session.access.authorize(usage + [whole])
+    let usage = statement.cachedNames.usage(ofSchemaOf: .table(table), in: database)
+    try access.authorize(usage + [whole])
   }
 
   // MARK: - Mapping the past to today's columns
@@ -84,7 +87,7 @@ package struct PastRows {
     guard let old = past.table(table.oid) else {
       throw SQLError(.objectNotInPrerequisiteState, "table \"\(table.name)\" did not exist at that time")
     }
-    let user = session.access.principal(in: try session.access.policy())
+    let user = access.principal(in: try access.policy())
     try PastAccess.checkUnrestricted(old, for: user, in: database)
     let retention = try node.readRetention()
     let members = Dictionary(([table] + catalog.stored.tables(below: table)).map { ($0.oid, $0) }) { first, _ in first }
@@ -150,10 +153,10 @@ package struct PastRows {
       node.leaveLane()
       for stored in page {
         defer { reader.release() }
-        let values = try reader.decode(stored, with: decoder, in: part.layout, session.statement, fetch: storage.get)
+        let values = try reader.decode(stored, with: decoder, in: part.layout, statement, fetch: storage.get)
         try rows.append(order.isEmpty ? [.null] : order.map { values[$0] })
       }
-      session.memory.releaseTransient()
+      statement.memory.releaseTransient()
     }
   }
 }

@@ -5,11 +5,25 @@ import FSSQLTypes
 ///
 /// Invariant: only the client chooses the value, with a statement of its own or an option of its connection.
 package struct PastSetting {
-  private let session: SessionState
+  private let transaction: SQLTransaction
+  private let settings: SessionSettings
+  private let resolver: PastResolver
+  private let statement: StatementContext
+  /// False in a routine, and in a session without a client.
+  private let isForClient: Bool
 
   static let name = "filestore.as_of"
 
-  init(_ session: SessionState) { self.session = session }
+  init(
+    _ transaction: SQLTransaction, _ settings: SessionSettings, _ resolver: PastResolver, _ statement: StatementContext,
+    isForClient: Bool
+  ) {
+    self.transaction = transaction
+    self.settings = settings
+    self.resolver = resolver
+    self.statement = statement
+    self.isForClient = isForClient
+  }
 
   static func isNamed(_ parameter: String) -> Bool { parameter.asciiLowercased == name }
 
@@ -28,14 +42,12 @@ package struct PastSetting {
   }
 
   /// Whether the open transaction can still take another snapshot.
-  var isChangeable: Bool {
-    session.identity.hasClient && session.nested.innermost == nil && session.transaction.isEarly
-  }
+  var isChangeable: Bool { isForClient && transaction.isEarly }
 
   /// Implements SET, which also applies to the open transaction. Throws 25001 after a query, and the errors of `PastResolver`.
   func set(to text: String, isLocal: Bool) throws {
     let value: String
-    if try text == session.settings.current.get(Self.name).value, session.nested.innermost == nil {
+    if try text == settings.current.get(Self.name).value, isForClient {
       value = text
     } else {
       guard isChangeable else {
@@ -45,27 +57,24 @@ package struct PastSetting {
       }
       value = try resolved(text)
     }
-    try session.settings.set(Self.name, to: value, isLocal: isLocal)
-    if isChangeable { session.transaction.choose(past: session.settings.current.pastSnapshot) }
-    try session.settings.reserveMemory()
+    try settings.set(Self.name, to: value, isLocal: isLocal)
+    if isChangeable { transaction.choose(past: settings.current.pastSnapshot) }
+    try settings.reserveMemory()
   }
 
-  /// Applies an option of the connection, after all other initial settings.
+  /// Applies an option of the connection, after all other initial settings. The transaction must then be rolled back, and
+  /// `settings.initial` be made current.
   func setInitial(to text: String) throws {
     let value = try resolved(text)
-    // Reading a time such as `now` opens a transaction.
-    session.currentTransaction.take()?.rollBack()
-    let settings = session.settings
     settings.initial = try settings.initial.setting(Self.name, to: value)
     settings.sources[Self.name] = "client"
-    settings.values = (settings.initial, settings.initial)
   }
 
   private func resolved(_ text: String) throws -> String {
     guard !text.isEmpty else { return "" }
     // A time can name a zone, which is read from a file.
-    session.leaveLane()
-    let point = try PastTime(text, now: session.node.clockTime, session)
-    return "@\(try PastResolver(session).snapshot(at: point).rawValue)"
+    statement.leaveLane()
+    let point = try PastTime(text, now: statement.clockTime, statement)
+    return "@\(try resolver.snapshot(at: point).rawValue)"
   }
 }

@@ -1,7 +1,6 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLStorage
 import FSSQLTypes
 import FSTables
 
@@ -38,16 +37,21 @@ package enum PastTime {
 
 /// Turns a `PastTime` into one timestamp for all shards.
 package struct PastResolver {
-  private let session: SessionState
-  private var node: NodeClient { session.node }
+  private let access: SessionAccess
+  private let node: NodeClient
+  private let statement: StatementContext
 
-  package init(_ session: SessionState) { self.session = session }
+  init(_ access: SessionAccess, _ node: NodeClient, _ statement: StatementContext) {
+    self.access = access
+    self.node = node
+    self.statement = statement
+  }
 
   /// Throws 55000 before cluster version 4, on a standby, or if the time is ambiguous. Throws 42501 without the role `fs_history`,
   /// 22023 for the future, and 72000 for a time that is no longer retained.
   package func snapshot(at point: PastTime) throws -> Timestamp {
     try node.require(.fourth, for: "reading the past")
-    try session.access.require(.history, to: "read the past")
+    try access.require(.history, to: "read the past")
     let retention = try node.readRetention()
     guard !node.isStandby else {
       throw SQLError(
@@ -74,7 +78,7 @@ package struct PastResolver {
   }
 
   private func isCatalogRetained(at snapshot: Timestamp) throws -> Bool {
-    guard let location = try node.catalogLocation(of: session.workingDatabase) else { return true }
+    guard let location = try node.catalogLocation(of: statement.database) else { return true }
     do { _ = try node.reading(at: snapshot) { try $0.get([location.versionKey]) } } catch let error as SQLError
       where error.state == .snapshotTooOld
     {
@@ -99,17 +103,6 @@ package struct PastResolver {
   }
 
   private func text(of time: Int64) throws -> String {
-    String(utf8: try TextFormat.format(.int(time), as: .timestamptz, session))
-  }
-}
-
-extension NodeClient {
-  /// Runs reads at a past snapshot, which is protected meanwhile. They see none of the session's own writes. `body` must not call
-  /// `autonomously`, which has the same slot.
-  func reading<Result>(at snapshot: Timestamp, _ body: (StorageTransaction) throws -> Result) rethrows -> Result {
-    let storage = StorageTransaction(.autonomous, isolation: .repeatableRead, self)
-    defer { storage.rollBack() }
-    storage.readPast(at: snapshot)
-    return try body(storage)
+    String(utf8: try TextFormat.format(.int(time), as: .timestamptz, statement))
   }
 }

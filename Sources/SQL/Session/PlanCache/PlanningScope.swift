@@ -56,17 +56,21 @@ final class PlanningScope {
       styles.intervals.rawValue, settings.planCacheMode.rawValue,
     ]
     Self.append(texts + names.catalog.hidden, to: &bytes)
+    // Routines remember what they have authorized in a scope, and each read of the past has to compare their code anew.
+    if transaction.readsPast { bytes.appendLittleEndian(transaction.storage.beginTimestamp?.rawValue ?? 0) }
     key = Key(
       catalog: transaction.stored, database: transaction.database.oid, directoryGeneration: generation, bytes: bytes)
     Self.append([session.identity.user, session.identity.loginUser], to: &bytes)
     bytesWithUsers = bytes
     hasPrivateCatalog = transaction.hasPrivateCatalog
-    isShareable = !hasPrivateCatalog && transaction.stored === session.node.catalog(of: transaction.database)
+    isShareable =
+      !hasPrivateCatalog && !transaction.readsPast
+      && transaction.stored === session.node.catalog(of: transaction.database)
     database = transaction.database
     // A directory that arrives in the meantime must not pass for the one in the key.
     directoryGeneration = names.catalog.directory?.generation ?? session.node.directoryGeneration
     needsPolicy = session.access.needsPolicy
-    isMomentary = session.access.hidesSchemas || !names.catalog.hidden.isEmpty
+    isMomentary = session.access.hidesSchemas || !names.catalog.hidden.isEmpty || transaction.readsPast
     actingOwner = session.statement.actingOwner
   }
 

@@ -307,6 +307,12 @@ package final class Sequences {
     transaction.session.sequences.batches.giveBackAll(transaction.node)
     let catalog = try transaction.catalogTable()
     let key = catalog.key(.counter(sequence.counter))
+    // The row is at or beyond every value that had been taken by then. The sequence may have been restarted or dropped since.
+    if transaction.readsPast, !sequence.oid.isTemporary, let row = try transaction.storage.get([key])[0],
+      let past = SequenceCounter(row: row)
+    {
+      return past
+    }
     let counter = try send(.read, to: key, transaction.node).counter
     // A change since the snapshot may have replaced the counter, and the sweeper may even have removed it.
     if counter == nil || transaction.storage.isolation != .readCommitted, !sequence.oid.isTemporary,

@@ -226,6 +226,15 @@ package final class NodeClient: StorageSession {
     }
   }
 
+  /// Runs reads at a past snapshot, which is protected meanwhile. They see none of the session's own writes. `body` must not call
+  /// `autonomously`, which has the same slot.
+  func reading<Result>(at snapshot: Timestamp, _ body: (StorageTransaction) throws -> Result) rethrows -> Result {
+    let storage = StorageTransaction(.autonomous, isolation: .repeatableRead, self)
+    defer { storage.rollBack() }
+    storage.readPast(at: snapshot)
+    return try body(storage)
+  }
+
   /// Repeats `body` after a transient failure or an unknown outcome. Throws 40001 if that takes too long.
   package func retrying<Result>(_ body: () throws -> Result) throws -> Result {
     let start = host.now

@@ -274,6 +274,13 @@ package final class SessionState: CatalogContext {
     }
   }
 
+  /// It belongs to a transaction, so this opens one.
+  var pastSetting: PastSetting {
+    PastSetting(
+      openTransaction(), settings, PastResolver(self), statement,
+      isForClient: identity.hasClient && nested.innermost == nil)
+  }
+
   /// Nil restores the initial value.
   package func set(_ name: String, to value: String?, isLocal: Bool) throws {
     let key = name.asciiLowercased
@@ -292,7 +299,7 @@ package final class SessionState: CatalogContext {
         hint: "Use ALTER DATABASE … SET or the connection's options, and connect again.")
     }
     openTransaction()
-    if key == PastSetting.name { return try PastSetting(self).set(to: value, isLocal: isLocal) }
+    if key == PastSetting.name { return try pastSetting.set(to: value, isLocal: isLocal) }
     try access.checkCanSet(key)
     if Settings.readsFile(key, for: value) { leaveLane() }
     try settings.set(name, to: value, isLocal: isLocal)
@@ -300,6 +307,10 @@ package final class SessionState: CatalogContext {
     try settings.reserveMemory()
   }
 
+}
+
+extension PastResolver {
+  package init(_ session: SessionState) { self.init(session.access, session.node, session.statement) }
 }
 
 extension SQLError {

@@ -34,8 +34,8 @@ final class DomainChecks {
     guard let descriptor = names.catalog.typeDescriptor(domain.oid), descriptor.kind == .domain,
       descriptor.columns[0].type == SQLType(domain)
     else { throw SQLError(.undefinedObject, "type \"\(domain.name)\" does not exist") }
-    if context.session.transaction.readsPast {
-      try PastAccess(context.session).checkUnchanged(descriptor.oid, "domain \(domain.name)")
+    if case let transaction = context.session.transaction, transaction.readsPast {
+      try PastAccess(context.session.access, transaction).checkUnchanged(descriptor.oid, "domain \(domain.name)")
     }
     return try DomainCheck(descriptor, Binder(context, names: names), context)
   }

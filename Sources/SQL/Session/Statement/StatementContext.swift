@@ -261,7 +261,9 @@ extension StatementContext: ExecutionEnvironment {
   package func read(_ table: SystemTableDescriptor, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?) throws
     -> (vectors: [[Datum]], count: Int)
   {
-    if session.currentTransaction?.readsPast == true { try PastAccess(session).checkRead(of: table) }
+    if let transaction = session.currentTransaction, transaction.readsPast {
+      try PastAccess(session.access, transaction).checkRead(of: table)
+    }
     return try node.engine.builtIns.read(table, positions: positions, keys: keys, session)
   }
 

@@ -169,6 +169,7 @@ package final class SQLTransaction {
     restartStorage(isolation: snapshot == nil ? isolationLevel.isolation : .repeatableRead)
     state.readsPast = snapshot != nil
     state.hasDirectoryOfSnapshot = false
+    session.settings.planningScope = nil
     if let snapshot { storage.readPast(at: snapshot) }
   }
 
@@ -232,7 +233,7 @@ package final class SQLTransaction {
     try renewSnapshot()
     // At the other levels, even a statement that reads nothing fixes the snapshot.
     guard storage.isolation != .readCommitted else { return }
-    if readsPast { try PastAccess(session).checkRole() }
+    if readsPast { try PastAccess(session.access, self).checkRole() }
     if storage.beginTimestamp == nil { try storage.execute([]) }
     if readsPast { try confirmCatalog() }
   }

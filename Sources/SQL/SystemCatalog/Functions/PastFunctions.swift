@@ -7,7 +7,9 @@ import FSSQLTypes
 enum PastFunctions {
   static func add(to table: inout FunctionTable) {
     let rows = Function.Body.rows(fields: []) { call in
-      let next = try PastRows(of: call.types[0], call.session).read(at: point(at: 1, of: call))
+      let session = call.session
+      let table = try PastRows(of: call.types[0], session.access, session.node, session.statement)
+      let next = try table.read(at: point(at: 1, of: call))
       return { try next().map { [$0] } }
     }
     for type in [SQLType.text, .timestamptz, .int8] {
