@@ -77,7 +77,7 @@ class AccessCommands(SecurityTest):
             {"name": name, "login": True, "superuser": False, "createdb": False, "createrole": False, "password": False,
              "roles": ["clerks"]}, self.json("users", "list")["users"])
         self.assertNotIn("clerks", [one["name"] for one in self.json("users")["users"]])
-        self.assertRegex(self.fscluster("roles").stdout, r"(?m)^fs_backup +fs_changes, pg_read_all_data$")
+        self.assertRegex(self.fscluster("roles").stdout, r"(?m)^fs_backup +fs_changes, fs_history, pg_read_all_data$")
         self.fscluster("revoke", "insert", "--all-tables", "--from", "clerks")
         self.fscluster("put", table, '{"id":3}', env=ada, code=2)
         self.fscluster("get", table, "1", env=ada)

@@ -1,0 +1,214 @@
+"""The matrix of rights for reading the past (Docs/SQL/Reading-the-past.md).
+
+A cell is a *change* that has happened since the snapshot, a *way* to the past, and a *role*. Before the change, every cell must show the secret.
+So no cell passes because its statement never worked.
+"""
+
+import os
+import unittest
+from dataclasses import dataclass
+
+import marks
+import postgres
+import psycopg
+from client import Client, Connections, Problem
+from cluster import Cluster, free_ports
+
+ROLES = READER, OWNER, SUPERUSER = "reader", "keeper", "admin"
+SHOWN, ABSENT, DENIED, REPLACED = "shown", "absent", "42501", "55000"
+TABLE = "create table t (id int primary key, word text); insert into t values (1, 'secret')"
+PARTITIONED = """
+    create table t (id int primary key, word text) partition by range (id); create table low partition of t for values from (0) to (9);
+    insert into t values (1, 'secret')"""
+FUNCTION = f"{TABLE}; create function f() returns text stable language sql as $$ select 'secret' $$"
+
+
+@dataclass(frozen=True)
+class Change:
+    """`setting` and `function` have the outcome for each of `ROLES`. Without the latter, the cell concerns only `filestore.as_of`."""
+
+    statement: str
+    setting: tuple
+    function: tuple = None
+    before: str = TABLE
+    query: str = "select t::text from t"
+
+
+ALL, ONLY_SUPERUSER, NOT_READER, NOBODY = (SHOWN,) * 3, (DENIED, DENIED, SHOWN), (DENIED, SHOWN, SHOWN), (REPLACED,) * 3
+CHANGES = {
+    "deleted row": Change("delete from t", ALL, ALL),
+    "renamed column": Change("alter table t rename word to other", ALL, ALL),
+    "revoked privilege": Change("revoke select on t from reader", NOT_READER, NOT_READER),
+    "revoked column": Change("revoke select on t from reader; grant select (id) on t to reader", NOT_READER, NOT_READER),
+    "revoked schema": Change("revoke usage on schema {schema} from reader", NOT_READER, NOT_READER, query="select t::text from {schema}.t"),
+    "name given to a readable table": Change(
+        "revoke select on t from reader; alter table t rename to hidden; create table t (id int); grant select on t to reader, keeper", NOT_READER),
+    "dropped column": Change("alter table t drop word", ONLY_SUPERUSER, (ABSENT,) * 3),
+    "dropped column behind a view": Change(
+        "drop view v; alter table t drop word", (DENIED, REPLACED, REPLACED), before=f"{TABLE}; create view v as table t", query="table v"),
+    "dropped attribute": Change(
+        "alter type pair drop attribute b", ONLY_SUPERUSER, (ABSENT,) * 3,
+        "create type pair as (a int, b text); create table t (id int primary key, p pair); insert into t values (1, (1, 'secret'))"),
+    "detached partition": Change("alter table t detach partition low", ONLY_SUPERUSER, ONLY_SUPERUSER, PARTITIONED),
+    "other owner": Change("alter table t owner to admin", ONLY_SUPERUSER, (SHOWN, DENIED, SHOWN)),
+    "row security now": Change("alter table t enable row level security, force row level security", ONLY_SUPERUSER, ONLY_SUPERUSER),
+    "replaced view": Change(
+        "create or replace view v as select 'none'::text word", NOBODY, before=f"{TABLE}; create view v as select word from t", query="table v"),
+    "replaced inner view": Change(
+        "create or replace view v as select 'none'::text word", NOBODY,
+        before=f"{TABLE}; create view v as select word from t; create view w as table v", query="table w"),
+    "replaced inlined function": Change(
+        "create or replace function f() returns text stable language sql as $$ select 'none' $$", NOBODY, before=FUNCTION, query="select f()"),
+    "dropped function": Change("drop function f", NOBODY, before=FUNCTION, query="select f()"),
+    "replaced inner function": Change(
+        "drop function f", NOBODY, before=f"{FUNCTION}; create function g() returns text language plpgsql as 'begin return f(); end'", query="select g()"),
+    "changed domain": Change(
+        "alter domain d drop constraint c", NOBODY, before=f"{TABLE}; create domain d as text constraint c check (value <> '')", query="select word::d from t"),
+}
+
+
+def setUpModule():
+    global cluster, admin, client
+    cluster = Cluster("past-rights", free_ports(1))
+    unittest.addModuleCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
+    cluster.start(1)
+    cluster.wait_ready(1)
+    connections = Connections(cluster)
+    unittest.addModuleCleanup(connections.close)
+    client = Client(connections, table=None)
+    admin = postgres.connect(cluster)
+    unittest.addModuleCleanup(admin.close)
+    admin.execute("create role reader login; create role keeper login; create role outsider login")
+    admin.execute("grant fs_history to reader, keeper")
+
+
+def last_commit():
+    return admin.execute("select fs_last_commit()").fetchone()[0]
+
+
+def outcome(role, *statements):
+    """Runs statements in a new session, and returns whether the last one shows the secret, or else the SQLSTATE."""
+    with postgres.connect(cluster, user=role, password=cluster.make_token(role)) as session:
+        try:
+            for statement in statements:
+                cursor = session.execute(statement)
+        except psycopg.Error as error:
+            return error.sqlstate
+        return SHOWN if cursor.description and "secret" in str(cursor.fetchall()) else ABSENT
+
+
+def create(schema, definitions):
+    """Creates objects that `OWNER` owns and `READER` can read, and returns a snapshot that has them."""
+    admin.execute(f"""
+        create schema {schema} authorization keeper; grant usage on schema {schema} to reader, outsider; set search_path = {schema};
+        set role keeper; {definitions}; grant select on all tables in schema {schema} to reader, outsider; reset role""")
+    return last_commit()
+
+
+class Matrix(unittest.TestCase):
+    def outcomes(self, change, schema, snapshot):
+        path = f"set search_path = {schema}"
+        ways = {"setting": [path, f"set filestore.as_of = '@{snapshot}'", change.query.format(schema=schema)]}
+        if change.function:
+            ways["function"] = [f"select p::text from fs_as_of(null::{schema}.t, {snapshot}) p"]
+        return {way: tuple(outcome(role, *statements) for role in ROLES) for way, statements in ways.items()}
+
+    def check(self, name, change):
+        schema = name.replace(" ", "_")
+        snapshot = create(schema, change.before)
+        expected = {"setting": change.setting, **({"function": change.function} if change.function else {})}
+        self.assertEqual(self.outcomes(change, schema, snapshot), dict.fromkeys(expected, ALL), "before the change")
+        admin.execute(change.statement.format(schema=schema))
+        self.assertEqual(self.outcomes(change, schema, snapshot), expected)
+
+    def test_each_change_by_each_way_and_role(self):
+        for name, change in CHANGES.items():
+            with self.subTest(name):
+                self.check(name, change)
+
+    def test_only_a_superuser_reads_a_table_that_was_dropped(self):
+        """It needs the storage of dropped tables to be retained."""
+        self.check("dropped table", Change("drop table t", ONLY_SUPERUSER))
+        self.check("dropped partition", Change("drop table low", ONLY_SUPERUSER, ONLY_SUPERUSER, PARTITIONED))
+
+    def test_row_security_of_that_time_refuses_a_role_that_is_now_unrestricted(self):
+        snapshot = create("secured", f"{TABLE}; alter table t enable row level security; create policy p on t using (true)")
+        ways = [[f"set filestore.as_of = '@{snapshot}'", "table secured.t"], [f"select * from fs_as_of(null::secured.t, {snapshot})"]]
+        for change in ["select", "alter table t disable row level security"]:
+            admin.execute(change)
+            self.assertEqual([(outcome(READER, *way), outcome(SUPERUSER, *way)) for way in ways], [(DENIED, SHOWN)] * 2)
+
+    def test_a_session_that_has_run_a_function_does_not_run_it_after_its_replacement(self):
+        snapshot = create("warm", f"{FUNCTION}; create function g() returns text language plpgsql as 'begin return warm.f(); end'")
+        with postgres.connect(cluster) as session:
+            for time in ["", f"@{snapshot}"]:
+                session.execute(f"set filestore.as_of = '{time}'")
+                self.assertEqual(session.execute("select warm.g()").fetchall(), [("secret",)])
+            admin.execute("create or replace function f() returns text stable language sql as $$ select 'none' $$")
+            self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, session.execute, "select warm.g()")
+
+    def test_only_a_superuser_reads_old_statistics(self):
+        create("sampled", f"{TABLE}; insert into t values (2, 'secret')")
+        admin.execute("analyze t")
+        admin.execute("delete from t")
+        way = [f"set filestore.as_of = '@{last_commit() - 1}'", "select most_common_vals::text from pg_stats where schemaname = 'sampled'"]
+        self.assertEqual(tuple(outcome(role, *way) for role in ROLES), ONLY_SUPERUSER)
+
+
+class Role(unittest.TestCase):
+    def test_every_way_needs_the_role(self):
+        snapshot = create("guarded", f"{TABLE}; create view v as select * from fs_as_of(null::t, '-0 s')")
+        for statement in [f"set filestore.as_of = '@{snapshot}'", f"select * from fs_as_of(null::guarded.t, {snapshot})", "table guarded.v",
+                          "select fs_snapshot_at('-0 s')"]:
+            self.assertEqual(outcome("outsider", statement), DENIED, statement)
+        self.assertEqual(outcome(SUPERUSER, f"set filestore.as_of = '@{snapshot}'", "set role outsider", "table guarded.t"), DENIED)
+        with self.assertRaisesRegex(psycopg.OperationalError, "fs_history"):
+            postgres.connect(cluster, user="outsider", password=cluster.make_token("outsider"), options=f"-c filestore.as_of=@{snapshot}")
+
+    def test_only_a_transaction_in_the_past_imports_a_past_snapshot(self):
+        snapshot = create("exported", TABLE)
+        admin.execute("delete from t")
+        with postgres.connect(cluster, options=f"-c filestore.as_of=@{snapshot}") as exporter, exporter.transaction():
+            identifier = exporter.execute("select pg_export_snapshot()").fetchone()[0]
+            way = ["begin isolation level repeatable read", f"set transaction snapshot '{identifier}'", "table exported.t"]
+            self.assertEqual(outcome("outsider", *way), "22023")
+            self.assertEqual(outcome(READER, f"set filestore.as_of = '@{last_commit()}'", *way), SHOWN)
+
+    def test_the_setting_cannot_be_stored_or_set_by_code(self):
+        snapshot = create("stored", TABLE)
+        value = f"filestore.as_of = '@{snapshot}'"
+        refused = {
+            f"alter role reader set {value}": "55P02", f"alter database filestore set {value}": "55P02",
+            f"create function stored.f() returns int language sql set {value} as 'select 1'": "55P02",
+            f"do $$ begin set {value}; end $$": "25001", f"do $$ begin commit; set {value}; end $$": "25001",
+            f"select set_config('filestore.as_of', '@{snapshot}', false)": "25001"}
+        self.assertEqual({statement: outcome(SUPERUSER, statement) for statement in refused}, refused)
+
+
+@marks.full
+class RowAPI(unittest.TestCase):
+    def test_a_snapshot_beyond_ten_seconds_needs_the_role_unless_the_table_is_unchanged(self):
+        columns = [{"name": "k", "type": "int64"}, {"name": "v", "type": "int64"}]
+        for name in ["typed", "quiet"]:
+            client.call("POST", "/v1/tables", {"name": name, "columns": columns, "primary_key": ["k"]})
+        client.on("quiet").put(1, 1)
+        admin.execute("""
+            reset search_path; create table plain (k bigint primary key, v bigint); create table emptied (like plain including all);
+            insert into emptied values (1, 1); grant select on typed, plain, quiet, emptied to reader, outsider""")
+        admin.execute("insert into typed values (1, 1); insert into plain values (1, 1)")
+        snapshot = last_commit()
+        admin.execute("update typed set v = 2; update plain set v = 2; truncate emptied")
+
+        def read(role, table):
+            headers = {"authorization": f"Bearer {cluster.make_token(role)}", "fs-read": f"snapshot={snapshot}"}
+            try:
+                return client.on(table).using(headers).get(1)
+            except Problem as problem:
+                return problem.code
+
+        for table in ["typed", "plain"]:
+            cluster.wait(lambda: read("outsider", table) == "forbidden", "the snapshot is older than 10 s", pause=0.5)
+            self.assertEqual(read("reader", table), 1)
+        self.assertEqual((read("outsider", "quiet"), read("outsider", "emptied")), (1, "forbidden"))
+        snapshot = int(client.on("typed").put(1, 3).headers["etag"].strip('"')) - 1
+        self.assertEqual(read("outsider", "typed"), 2)
