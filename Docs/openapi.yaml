@@ -1781,6 +1781,7 @@ paths:
                 required: [warnings, missing]
                 properties:
                   missing: *diagnosticLines
+                  history_seconds: {type: integer, format: int64, minimum: 0, description: How far back all tables can be read.}
                   warnings:
                     type: array
                     items:

@@ -113,7 +113,7 @@ extension Node {
 
   private func workloadRenderer(_ context: any WorkloadContext) -> WorkloadRenderer {
     WorkloadRenderer(
-      lane: lane, replicaSet: replicaSet, transactions: transactions, sessions: sessions,
+      lane: lane, replicaSet: replicaSet, historyBudget: historyBudget, transactions: transactions, sessions: sessions,
       changeRetention: changeRetention, retentionAdmission: retentionAdmission, detachPolicy: detachPolicy,
       clientLeases: clientLeases, link: linkRunner.activity, context: context)
   }

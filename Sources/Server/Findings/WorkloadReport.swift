@@ -94,6 +94,8 @@ package struct WorkloadReport: Decodable {
   var objectNames: [ObjectName]?
   var snapshots: [Pin]
   var retainedBytes: UInt64
+  /// How far back all shards of the lane can be read.
+  package var historyMs: UInt64?
   var backlogs: [Backlog]?
   var usage: [Usage]?
   var failingSubscriptions: [FailingSubscription]?

@@ -243,8 +243,8 @@ package final class SpaceBudget {
     return UInt64(node.livePages + node.availablePages(onFileSystem: fileSystemPages)) * UInt64(Store.pageBytes)
   }
 
-  /// This lane's equal part of `capacityBytes`. The parts of a node's lanes add up to its space.
-  var equalPartBytes: UInt64 { capacityBytes / UInt64(loan.pooledSpace?.laneCount ?? 1) }
+  /// Divides a part of `capacityBytes` among the lanes that share that space.
+  func equalPart(of bytes: UInt64) -> UInt64 { bytes / UInt64(loan.pooledSpace?.laneCount ?? 1) }
 
   /// The pages of the file system's free space that this lane can get. The driver measures one lane's equal part.
   private var fileSystemPages: Int {

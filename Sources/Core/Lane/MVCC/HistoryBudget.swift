@@ -25,7 +25,7 @@ package final class HistoryBudget {
   private static let versionPercent: UInt64 = 10
   private static let retiredPercent: UInt64 = 25
   /// Old versions of this size fit on any disk.
-  private static let versionBytesMin: UInt64 = 4 << 20
+  private static let versionBytesMin: UInt64 = 16 << 20
   /// A disk is short from this usage on.
   private static let shortPercent: UInt8 = 80
   /// A full disk protects no transaction's snapshot, so the statements that free space depend on this time.
@@ -62,10 +62,25 @@ package final class HistoryBudget {
       bytes: spaceBudget.capacityBytes / 100 * Self.retiredPercent)
   }
 
+  /// Returns how far back the rows of all this lane's shards can be read. Returns nil before cluster version 4, or if the time mark
+  /// after the newest horizon is not in memory yet.
+  package func reach() -> Nanoseconds? {
+    guard lane.catalog.clusterVersion >= .fourth, !lane.system.lacksState else { return nil }
+    let shards = replicaSet.replicas.filter { $0 !== lane.system && !$0.lacksState && !$0.machine.isClosed }
+    let horizon = shards.map(\.machine.totals.history.horizon).max() ?? .zero
+    let request = ChangeRequest(ChangeSpan([]), .resolve(after: horizon, through: horizon))
+    guard case .response(let response)? = try? lane.system.machine.read(request, store: lane.store),
+      let mark = response.marks.first
+    else { return nil }
+    let age = UInt64(clamping: lane.wallTime.microseconds - mark.time.microseconds)
+    return .microseconds(min(age, lane.settings.historyRetention.rawValue / 1_000))
+  }
+
   private func reviewIfDue() {
     guard lane.now >= reviewAt else { return }
     reviewAt = lane.now + Self.reviewInterval
-    let share = max(Self.versionBytesMin, spaceBudget.equalPartBytes / 100 * Self.versionPercent)
+    let share = spaceBudget.equalPart(
+      of: max(Self.versionBytesMin, spaceBudget.capacityBytes / 100 * Self.versionPercent))
     shardBytesMax = Self.fairLimit(of: replicaSet.replicas.map(\.machine.totals.history.bytes), within: share)
     isAnyDiskShort =
       spaceBudget.diskUse.percent >= Self.shortPercent

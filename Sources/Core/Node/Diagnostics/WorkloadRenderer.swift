@@ -26,6 +26,7 @@ struct WorkloadRenderer {
 
   let lane: Lane
   let replicaSet: ReplicaSet
+  let historyBudget: HistoryBudget
   let transactions: Transactions
   let sessions: SessionService
   let changeRetention: ChangeRetention
@@ -56,6 +57,7 @@ struct WorkloadRenderer {
     json.add("object_names", objectNames(for: oldest.compactMap(\.session)))
     json.add("snapshots", lane.catalog.pins.prefix(lane.settings.me.node.isHost ? Self.listMax : 0).map(self.json))
     json.add("retained_bytes", replicaSet.retained.versionBytes)
+    if let reach = historyBudget.reach() { json.add("history_ms", UInt64(reach.wholeMilliseconds)) }
     json.add("backlogs", changeRetention.backlogs.map(self.json))
     json.add("usage", (context.usage + usage + clientLeases.usage).map(\.json) + largeDatabases)
     if lane.settings.me.node.isHost, let record = lane.catalog.link, record.peer != nil || record.phase != .primary {

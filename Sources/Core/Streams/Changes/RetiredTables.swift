@@ -23,7 +23,9 @@ package struct RetiredTables {
 
   /// Returns whether a table that is dropped now should be retired instead of removed.
   package func admits(_ table: TableID) -> Bool {
-    lane.catalog.placement(table)?.state == .ready && isRestorable(table) && budget.retirementLimits().count > 0
+    guard budget.retirementLimits().count > 0, lane.catalog.placement(table)?.state == .ready else { return false }
+    // A quorum recovery can lose shards, and their table must then be dropped in any case.
+    return isRestorable(table) && !lane.catalog.shards(of: table).contains { replicaSet.isReportedLost($0.id) }
   }
 
   /// Returns the dropped tables that have to stay, given the time at which this node first saw each of them as dropped. The set must

@@ -94,7 +94,8 @@ struct StatusReport {
   private func overview(verbose: Bool) -> [String] {
     var result = ["cluster \(cluster.name)  \(health)  version \(cluster.version)"]
     if verbose { result.append("id \(cluster.id)") }
-    result.append(shardSummary)
+    let history = warnings.historySeconds.map { "; history reaches back \(Pretty.seconds(Double($0)))" }
+    result.append(shardSummary + (history ?? ""))
     let databases = DatabaseSummary(databases: cluster.databases ?? [])
     result += verbose ? databases.table : databases.line
     if let change { result.append(MembersCommand.describe(change)) }

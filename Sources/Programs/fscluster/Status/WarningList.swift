@@ -17,6 +17,13 @@ struct WarningList: Codable {
   var missing: [String] = []
   /// Why the request failed.
   var error: String?
+  /// How far back all tables can be read. Nil before cluster version 4.
+  var historySeconds: UInt64?
+
+  enum CodingKeys: String, CodingKey {
+    case warnings, missing, error
+    case historySeconds = "history_seconds"
+  }
 
   /// Uses a short timeout, because the rest of the status is useful without the warnings.
   static func fetch(from cluster: Cluster, snapshotAgeSeconds: UInt64) -> WarningList {

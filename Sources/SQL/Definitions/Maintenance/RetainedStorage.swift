@@ -17,13 +17,15 @@ import FSTables
 /// Invariant: a table that is kept is no candidate of the sweeper, so it costs nothing until it is released.
 final class RetainedStorage {
   private struct Entry {
+    let stored: Table
     let database: DatabaseDescriptor
     let id: OID
     var candidate: RetirementLimits.Candidate
     var isMeasured = false
   }
 
-  private let session: SessionState
+  private let node: NodeClient
+  private let notices: Notices
   /// By the name of the stored table.
   private var kept = SortedMap<String, Entry>()
   /// The names of those that are left to the sweeper. Iterated only where the order does not matter.
@@ -32,7 +34,10 @@ final class RetainedStorage {
   /// Bounds the work of a node's event loop.
   private static let tablesPerRequest = 32
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ node: NodeClient, _ notices: Notices) {
+    self.node = node
+    self.notices = notices
+  }
 
   var isEmpty: Bool { kept.isEmpty }
 
@@ -41,23 +46,23 @@ final class RetainedStorage {
   /// Starts to keep the stored tables of a database that have a record, unless all of `unused` are known already. It includes those of
   /// other lanes, because the limits concern all of them together.
   func notice(_ unused: [Table], of database: DatabaseDescriptor, token: String, in catalog: CatalogTable) throws {
-    guard session.node.directory.clusterVersion >= .fourth, unused.contains(where: isUnknown) else { return }
+    guard node.directory.clusterVersion >= .fourth, unused.contains(where: isUnknown) else { return }
     var found: [(id: OID, stored: Table)] = []
-    let states = try session.node.autonomously { storage in
+    let states = try node.autonomously { storage in
       var ids: [OID] = []
       try storage.scan(catalog.retained, .never) { page in
         for case (.retained(let id), _) in page.compactMap(catalog.decode) { ids.append(id) }
       }
       found = ids.flatMap { id in
-        let tables = session.node.directory.tables(withPrefix: StorageName.start(token: token, id: id))
+        let tables = node.directory.tables(withPrefix: StorageName.start(token: token, id: id))
         return tables.filter(isUnknown).map { (id: id, stored: $0) }
       }
       return try found.isEmpty ? [] : storage.inspect(found.map { catalog.key(.retained($0.id)) }, .snapshot)
     }
     for ((id, stored), state) in zip(found, states) {
       let candidate = RetirementLimits.Candidate(
-        retiredAt: state.version ?? .zero, seenAt: session.node.host.now, bytes: 0)
-      kept[stored.name] = Entry(database: database, id: id, candidate: candidate)
+        retiredAt: state.version ?? .zero, seenAt: node.host.now, bytes: 0)
+      kept[stored.name] = Entry(stored: stored, database: database, id: id, candidate: candidate)
     }
   }
 
@@ -65,16 +70,16 @@ final class RetainedStorage {
 
   /// Releases what exceeds the limits, and returns the claims that the sweeper has to examine for it.
   func release(beyond limits: RetirementLimits) -> [(database: DatabaseDescriptor, claim: CatalogKey)] {
-    let directory = session.node.directory
+    let directory = node.directory
     released = released.filter { directory.table(named: $0) != nil }
-    for name in Array(kept.keys) where directory.table(named: name) == nil { kept[name] = nil }
+    for entry in Array(kept.values) where directory.table(entry.stored.id) == nil { kept[entry.stored.name] = nil }
     if limits.count > 0 { measure() }
-    let names = Array(kept.keys)
-    let stays = limits.admitted(kept.values.map(\.candidate), at: session.node.host.now)
+    let entries = Array(kept.values)
+    let stays = limits.admitted(entries.map(\.candidate), at: node.host.now)
     var claims: [(database: DatabaseDescriptor, claim: CatalogKey)] = []
-    for (name, stays) in zip(names, stays) where !stays {
-      guard let entry = kept[name].take() else { continue }
-      released.insert(name)
+    for (entry, stays) in zip(entries, stays) where !stays {
+      kept[entry.stored.name] = nil
+      released.insert(entry.stored.name)
       claims.append((entry.database, .claim(entry.id)))
     }
     publish()
@@ -89,19 +94,17 @@ final class RetainedStorage {
 
   private func publish() {
     let candidates = kept.values.map(\.candidate)
-    session.node.engine.sweeps.retained = candidates.map(\.seenAt).min().map { since in
+    node.engine.sweeps.retained = candidates.map(\.seenAt).min().map { since in
       SweepQueue.Retained(since: since, count: candidates.count, bytes: candidates.reduce(0) { $0 + $1.bytes })
     }
   }
 
   /// A table whose size is unknown counts as empty until a later sweep has measured it.
   private func measure() {
-    let tables = kept.keys.filter { kept[$0]?.isMeasured == false }.compactMap {
-      session.node.directory.table(named: $0)
-    }
+    let tables: [Table] = kept.values.filter { !$0.isMeasured }.map { $0.stored }
     for start in stride(from: 0, to: tables.count, by: Self.tablesPerRequest) {
       let part = tables[start...].prefix(Self.tablesPerRequest)
-      guard let sizes = try? ClusterReport.sizes(ofTables: part.map { $0.id.rawValue }, session) else { return }
+      guard let sizes = try? ClusterReport.sizes(ofTables: part.map { $0.id.rawValue }, node, notices) else { return }
       for (table, bytes) in zip(part, sizes) {
         kept[table.name]?.candidate.bytes = UInt64(clamping: bytes)
         kept[table.name]?.isMeasured = true

@@ -65,7 +65,7 @@ package final class StorageSweeper {
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, authority: .system)
     fences = FenceSweeper(SchemaEditor(session))
-    retained = RetainedStorage(session)
+    retained = RetainedStorage(session.node, session.notices)
   }
 
   /// Returns true if there is more to remove later. That does not include `SweepQueue.retained`.

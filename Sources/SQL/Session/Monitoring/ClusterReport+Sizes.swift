@@ -5,10 +5,10 @@ extension ClusterReport {
   /// Asks the nodes for the bytes of keys and values in each of a few stored tables. One replica of each shard counts.
   ///
   /// Throws 40001 if no replica of some shard replies.
-  package static func sizes(ofTables tables: [UInt32], _ session: SessionState) throws -> [Int64] {
+  package static func sizes(ofTables tables: [UInt32], _ node: NodeClient, _ notices: Notices) throws -> [Int64] {
     // Other replicas report the shards of an unreachable node, so it needs no warning.
     let report = try ClusterReport(
-      .tableSizes, argument: DiagnosticRequest.argument(listing: tables), warns: false, session.node, session.notices)
+      .tableSizes, argument: DiagnosticRequest.argument(listing: tables), warns: false, node, notices)
     // By table and shard. Iterated only where the order does not matter.
     var largest: [[Int64?]: Int64] = [:]
     for record in report.records() {

@@ -104,7 +104,8 @@ private struct StoredSizes {
     for start in stride(from: 0, to: tables.count, by: Self.tablesPerRequest) {
       try session.checkInterrupt()
       let ids = tables[start...].prefix(Self.tablesPerRequest).map { $0.id.rawValue }
-      total += try session.node.retrying { try ClusterReport.sizes(ofTables: ids, session) }.reduce(0, +)
+      total += try session.node.retrying { try ClusterReport.sizes(ofTables: ids, session.node, session.notices) }
+        .reduce(0, +)
     }
     return total
   }

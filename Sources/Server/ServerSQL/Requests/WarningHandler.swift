@@ -78,6 +78,7 @@ final class WarningHandler {
       StandbyRules(reports).findings + WorkloadRules(reports, snapshotAgeSeconds: snapshotAgeSeconds).findings
     json.add("warnings", json: findings.json)
     json.add("missing", missing)
+    if let reach = reports.compactMap(\.historyMs).min() { json.add("history_seconds", reach / 1_000) }
     return Reply(outcome: .result, body: json.finish())
   }
 }
