@@ -5,8 +5,25 @@ import FSSchema
 ///     begin ─► the client loads the definitions ─► prepare ─► the client loads the rows ─► publish ─► end
 ///
 /// Each step can be repeated. Nothing is visible before `publish`, and an earlier `end` discards everything.
+///
+/// A restore without a backup begins with `hold`, and gets what it loads from `read` (Docs/Decisions/0313).
 package struct RestoreCall: Codable, Equatable, Sendable {
-  package enum Step: String, Codable, Sendable { case begin, prepare, publish, end }
+  package enum Step: String, Codable, Sendable { case begin, prepare, publish, end, hold, read }
+
+  /// The arguments of `hold` and `read`.
+  package struct Past: Codable, Equatable, Sendable {
+    /// For `hold`, a value of `filestore.as_of`. For `read`, the snapshot's number.
+    package var point: String
+    /// The name that a stored table had at the snapshot, and the cursor of the previous page.
+    package var storage: String?
+    package var cursor: String?
+
+    package init(point: String, storage: String? = nil, cursor: String? = nil) {
+      self.point = point
+      self.storage = storage
+      self.cursor = cursor
+    }
+  }
 
   /// The name of a database, of one of its schemas, or of a table in that schema.
   package struct Object: Codable, Equatable, Sendable, CustomStringConvertible {
@@ -50,6 +67,9 @@ package struct RestoreCall: Codable, Equatable, Sendable {
     /// Once the restore is published: the number of its tables, and a sentence for each difference from the backup.
     package var tables: Int?
     package var warnings: [String]?
+    /// Set by `hold`: the snapshot, and whether it was pinned before the call.
+    package var snapshot: UInt64?
+    package var wasPinned: Bool?
 
     package init() {}
   }
@@ -61,6 +81,7 @@ package struct RestoreCall: Codable, Equatable, Sendable {
   package var marker: String
   package var source: Object
   package var target: Object
+  package var past: Past?
 
   package init(id: UInt32, marker: String, source: Object, target: Object) {
     self.id = id

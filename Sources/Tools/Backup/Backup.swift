@@ -13,6 +13,7 @@
 // - Format/: the envelope of a file, its records, and manifests.
 // - Storage/: directories and S3.
 // - Restore/: the restore of a cluster, or of single objects of SQL.
+// - History/: the restore of a table from the cluster's retained history, without a backup.
 //
 // # Invariants
 //

@@ -18,9 +18,10 @@ extension Cluster {
   /// The rows in a page of a scan. A node sends a page within one turn of a lane, so a large page delays other clients.
   private static let pageRowCount = 1000
 
-  /// Returns the next page of a scan, or nil if the table does not exist.
-  func page(of table: String, snapshot: UInt64?, cursor: String?) throws(CommandError) -> [UInt8]? {
-    let query = "?limit=\(Self.pageRowCount)" + (cursor.map { "&cursor=" + URLText.encoded($0) } ?? "")
+  /// Returns the next page of a scan, or nil if the table does not exist. `bounds` is empty, or parameters that each start with `&`.
+  func page(of table: String, snapshot: UInt64?, cursor: String?, bounds: String = "") throws(CommandError) -> [UInt8]?
+  {
+    let query = "?limit=\(Self.pageRowCount)" + (cursor.map { "&cursor=" + URLText.encoded($0) } ?? bounds)
     let headers = [.storageSchema] + (snapshot.map { [Header("fs-read", "snapshot=\($0)")] } ?? [])
     return try call(.get, URLText.tablePath(table) + "/rows" + query, headers: headers, tolerated: ["table-not-found"])?
       .body
@@ -41,9 +42,9 @@ extension Cluster {
 
   func storedNames() throws(CommandError) -> [Name] { try catalogTables().filter { $0.state == "ready" }.map(\.name) }
 
-  /// Returns whether the cluster has no stored table, apart from what its dropped tables have left: an empty catalog, and markers.
+  /// Returns whether the cluster has no stored table, apart from what its dropped tables have left: an empty catalog, markers and retained storage.
   package func isEmpty() throws(CommandError) -> Bool {
-    guard try storedNames().allSatisfy(\.outlivesTables) else { return false }
+    guard try storedNamesInUse().allSatisfy(\.outlivesTables) else { return false }
     return try metadataRows(of: KeyValueTable.catalogName).objects == [.publicSchema]
   }
 
@@ -51,6 +52,7 @@ extension Cluster {
   package func dropRemainsOfTables() throws(CommandError) {
     let names = try storedNames().filter(\.outlivesTables)
     guard try isEmpty() else { return }
+    try dropRetainedStorage()
     for name in names { try dropStoredTable(name.text) }
   }
 

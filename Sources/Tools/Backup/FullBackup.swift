@@ -148,7 +148,9 @@ final class FullBackup {
         throw CommandError.failed("cannot parse the snapshot's timestamp")
       }
       let tables = try cluster.catalogTables(at: snapshot)
-      let ready = tables.filter { $0.state == "ready" }
+      let retained = try cluster.retainedStorage(
+        among: tables.filter { $0.state == "ready" }.map(\.name.text), at: snapshot)
+      let ready = tables.filter { $0.state == "ready" && !retained.contains($0.name.text) }
       let remaining = Set(try cluster.catalogTables().filter { $0.state == "ready" }.map(\.id))
       guard
         let closing = tables.first(where: { $0.state == "closing" })

@@ -67,7 +67,8 @@ struct VerifyStandby: ParsableCommand {
     report.differences = copies.filter { !names.contains($0) && !current.contains($0) }.map {
       "\(Pretty.printable(standby.cluster.usersName(of: $0))): only the standby has this table"
     }
-    for name in names where current.contains(name) {
+    let retained = try primary.cluster.retainedStorage(among: current, at: nil)
+    for name in names where current.contains(name) && !retained.contains(name) {
       guard copies.contains(name) else {
         report.differences.append(
           "\(Pretty.printable(primary.cluster.usersName(of: name))): only the primary has this table")

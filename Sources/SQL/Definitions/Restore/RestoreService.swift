@@ -16,16 +16,33 @@ package final class RestoreService {
 
   /// Returns the final reply. Errors are replies too, and a name that is taken gives `table-exists`.
   package func serve(_ call: RestoreCall) -> Reply {
-    do { return Reply(outcome: .result, body: try run(call).json) } catch {
+    do { return Reply(outcome: .result, body: try respond(to: call)) } catch {
       let error = SQLError(error)
       session.access.audit(error)
       return Reply(error.cause ?? Problem(error))
     }
   }
 
-  private func run(_ call: RestoreCall) throws -> RestoreCall.Response {
+  private func respond(to call: RestoreCall) throws -> [UInt8] {
     try session.node.perform(.refreshDirectory)
     try session.access.require("must be superuser to restore a backup") { $0.isSuperuser }
+    switch (call.step, call.past) {
+    case (.hold, let past?):
+      return try HistorySource(session.node).hold(snapshot(at: past.point), for: session.identity.user).json
+    case (.read, let past?): return try HistorySource(session.node).read(past)
+    case (.hold, nil), (.read, nil): throw SQLError.invalidParameter("this step of a restore needs a past time")
+    default: return try run(call).json
+    }
+  }
+
+  /// Throws the errors of `PastTime` and `PastResolver`.
+  private func snapshot(at text: String) throws -> Timestamp {
+    session.leaveLane()
+    let point = try session.inOwnTransaction(on: .standard) { try PastTime(text, now: session.node.clockTime, session) }
+    return try PastResolver(session).snapshot(at: point)
+  }
+
+  private func run(_ call: RestoreCall) throws -> RestoreCall.Response {
     // A new database is listed in the catalog of the default one.
     let home =
       call.target.schema == nil

@@ -78,7 +78,7 @@ struct ClusterRestore {
 
   /// Returns what the cluster has that the backup's catalog or access policy would replace or leave without a meaning.
   private func obstacleToCatalog() throws(CommandError) -> String? {
-    let stored = try cluster.storedNames().filter { $0.isStoredBySQL && !$0.isFenceMarker }
+    let stored = try cluster.storedNamesInUse().filter { $0.isStoredBySQL && !$0.isFenceMarker }
     let own = try essentialObjects()
     if let first = own.first {
       let more = own.count > 1 ? " and \(Pretty.count(own.count - 1, "other object"))" : ""
@@ -105,6 +105,7 @@ struct ClusterRestore {
   ) {
     if catalog != nil, state.tables == nil {
       try checkIsRestored(essentialObjects(), from: MetadataRows())
+      try cluster.dropRetainedStorage()
       // The nodes may hold leases on the old catalog, which do not apply to a new table.
       try cluster.dropStoredTable(KeyValueTable.catalogName)
     }

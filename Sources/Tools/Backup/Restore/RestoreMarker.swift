@@ -76,5 +76,6 @@ final class RestoreMarker {
 
   func remove() throws(CommandError) {
     try cluster.dropStoredTable(name)
+    etag = nil
   }
 }

@@ -170,7 +170,7 @@ package final class Restorer {
   }
 
   /// The server knows no other name for storage that is not published, but the last part of that name is the table's or the index's.
-  private static func withUsersNames(_ text: String) -> String {
+  static func withUsersNames(_ text: String) -> String {
     let words = text.split(separator: " ").map { word in
       Name(String(word)).isStoredBySQL ? word.split(separator: ".", maxSplits: 4).last ?? word : word
     }

@@ -112,6 +112,12 @@ struct SQLMetadata {
     KeyValueTable.isMetadata(table.text) && table.text != auditName && !table.isFenceMarker
   }
 
+  /// `tables` has the rows of catalogs and of the access policy, by the names of their stored tables.
+  init(tables: [String: MetadataRows], implicitTables: [RestorePlan.Table] = []) {
+    self.tables = tables
+    self.implicitTables = implicitTables
+  }
+
   /// Reads these tables' files of the full backup, and all later changes.
   init(_ archive: BackupArchive, _ whole: RestorePlan) throws {
     let plan = whole.restricted(to: Self.includes)
@@ -183,12 +189,14 @@ struct SQLMetadata {
 }
 
 extension Cluster {
-  /// Returns the current rows of a catalog or of the access policy; none if the table does not exist.
-  func metadataRows(of table: String) throws(CommandError) -> MetadataRows {
+  /// Returns the rows of a catalog or of the access policy; none if the table does not exist. See `page` for `bounds`.
+  func metadataRows(of table: String, at snapshot: UInt64? = nil, bounds: String = "") throws(CommandError)
+    -> MetadataRows
+  {
     var rows = MetadataRows()
     var cursor: String?
     repeat {
-      guard let body = try page(of: table, snapshot: nil, cursor: cursor) else { break }
+      guard let body = try page(of: table, snapshot: snapshot, cursor: cursor, bounds: bounds) else { break }
       try body.withBytes { (body) throws(CommandError) in
         let page = try RowPage(body)
         for row in page.rows {

@@ -9,7 +9,7 @@ struct SQLObjectRestore {
   let cluster: Cluster
   let call: RestoreCall
 
-  private static let path = "/v1/restore"
+  static let path = "/v1/restore"
   /// The server's maximum. One step writes the definitions of all objects.
   private static let timeoutMilliseconds: UInt32 = 120_000
 
@@ -44,7 +44,7 @@ struct SQLObjectRestore {
     try loader.load(plan, as: tables, from: state)
   }
 
-  private static func description(of storage: RestoreCall.Storage, like source: TableDescription) -> TableDescription {
+  static func description(of storage: RestoreCall.Storage, like source: TableDescription) -> TableDescription {
     var description = source
     description.name = storage.name
     if Name(storage.name).isStoredBySQL {

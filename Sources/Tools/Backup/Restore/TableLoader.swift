@@ -90,21 +90,7 @@ final class TableLoader {
   }
 
   /// Writes rows to a stored table of SQL, and waits for them.
-  func write(_ rows: MetadataRows, to table: String) throws {
-    var content: [UInt8] = []
-    for key in rows.values.keys.sorted() {
-      content += "\"".utf8
-      content += Base64.standard.encode(Array(key.text.utf8))
-      content += "\"\t{\"value\":\"".utf8
-      content += Base64.standard.encode(rows.values[key] ?? [])
-      content += "\"}\n".utf8
-    }
-    let file = Manifest.DataFile(
-      name: "", bytes: 0, sha256: "", records: rows.values.count, table: table, first: 0, last: 0)
-    let target = BatchWriter.Target(KeyValueTable.description(name: table, group: ""))
-    try content.withUnsafeBytes { try writer.write(BackupRecord.parse($0, of: file), to: target, file: 0) }
-    try writer.wait()
-  }
+  func write(_ rows: MetadataRows, to table: String) throws { try writer.write(rows, to: table) }
 
   private func write(_ records: [BackupRecord], to target: BatchWriter.Target?, file: Int) throws(CommandError) {
     guard let target else { return }
@@ -159,5 +145,24 @@ final class TableLoader {
     guard try Self.fingerprint(ids(of: tables)) == state.tables else {
       throw .failed("one of its tables was dropped", next: "This restore cannot be resumed.")
     }
+  }
+}
+
+extension BatchWriter {
+  /// Writes rows to a stored table of SQL, and waits for them.
+  func write(_ rows: MetadataRows, to table: String) throws {
+    var content: [UInt8] = []
+    for key in rows.values.keys.sorted() {
+      content += "\"".utf8
+      content += Base64.standard.encode(Array(key.text.utf8))
+      content += "\"\t{\"value\":\"".utf8
+      content += Base64.standard.encode(rows.values[key] ?? [])
+      content += "\"}\n".utf8
+    }
+    let file = Manifest.DataFile(
+      name: "", bytes: 0, sha256: "", records: rows.values.count, table: table, first: 0, last: 0)
+    let target = Target(KeyValueTable.description(name: table, group: ""))
+    try content.withUnsafeBytes { try write(BackupRecord.parse($0, of: file), to: target, file: 0) }
+    try wait()
   }
 }

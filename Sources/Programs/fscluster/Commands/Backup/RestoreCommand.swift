@@ -4,7 +4,7 @@ import FSBackup
 
 import struct FSAPI.RestoreCall
 
-/// `fscluster restore LOCATION`: restores everything, or one object, from backups.
+/// `fscluster restore [LOCATION]`: restores everything, or one object, from backups, or one table from the retained history.
 struct RestoreCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "restore", abstract: "Restore everything, or one database, schema or table, into a running cluster.",
@@ -12,10 +12,18 @@ struct RestoreCommand: ParsableCommand {
       The restored objects must not exist. Without --to, a dropped object is restored as it was just before the drop. An \
       interrupted restore is resumed by the same command. See Docs/Operating/Backup.md.
 
+      Without a location, a table is restored from the cluster's own history of the last minutes. --to can then be an \
+      interval, such as '-5 minutes'. See Docs/Operating/Undo.md.
+
       Example: fscluster restore /srv/backups --table orders --as orders_before --to 2027-01-05T09:30:00Z
       """)
 
-  @OptionGroup var backups: BackupOptions
+  @Argument(help: "A directory, or s3://bucket/prefix (default: the retained history).", completion: .directory)
+  var location: String?
+  @Option(
+    help: ArgumentHelp("The keys that encrypt the backups (default: FS_BACKUP_KEY_FILE).", valueName: "file"),
+    completion: .file())
+  var encryptionKeyFile: String?
   @OptionGroup var point: BackupPointOptions
   @Option(help: ArgumentHelp("Restore only this database, or a schema or a table of it.", valueName: "name"))
   var database: String?
@@ -33,6 +41,9 @@ struct RestoreCommand: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func validate() throws {
+    if location == nil, table == nil || point.to == nil && !abandon {
+      throw ValidationError("Name the location of the backups, or pass --table and --to to restore from the history.")
+    }
     if newName != nil, object == nil { throw ValidationError("--as requires --table, --schema or --database.") }
     if intoSchema != nil, table == nil { throw ValidationError("--into-schema requires --table.") }
     if intoDatabase != nil, table ?? schema == nil {
@@ -57,14 +68,11 @@ struct RestoreCommand: ParsableCommand {
   }
 
   func run() throws {
-    let request = Restorer.Request(target: try point.target(), object: object, writers: writers)
     try BackupError.reporting {
-      let restorer = try Restorer(Cluster(connection.clientConfiguration()), backups.open(), request)
-      guard !abandon else {
-        try restorer.abandon()
+      let result = if let location { try restoreFromBackups(in: location) } else { try restoreFromHistory() }
+      guard let summary = result else {
         return Console.out(json ? Console.json(["abandoned": true]) : "abandoned the restore")
       }
-      let summary = try restorer.run()
       guard !json else { return Console.out(Console.json(summary)) }
       for warning in summary.warnings { Console.note("warning: " + Pretty.printable(warning)) }
       let tables = Pretty.count(summary.tables, "table")
@@ -74,11 +82,33 @@ struct RestoreCommand: ParsableCommand {
           + "\(Pretty.count(summary.rows, "row")) written in \(Pretty.seconds(summary.seconds))")
     }
   }
+
+  /// Returns nil for --abandon.
+  private func restoreFromBackups(in location: String) throws -> Restorer.Summary? {
+    let request = Restorer.Request(target: try point.target(), object: object, writers: writers)
+    let restorer = try Restorer(
+      Cluster(connection.clientConfiguration()), BackupOptions.open(location, keyFile: encryptionKeyFile), request)
+    guard abandon else { return try restorer.run() }
+    try restorer.abandon()
+    return nil
+  }
+
+  /// Returns nil for --abandon.
+  private func restoreFromHistory() throws -> Restorer.Summary? {
+    guard let (source, destination) = object else { preconditionFailure("the options are validated") }
+    let restorer = HistoryRestorer(
+      try Cluster(connection.clientConfiguration()), source: source, destination: destination, writers: writers)
+    guard abandon else { return try restorer.run(to: point.pastTime()) }
+    try restorer.abandon()
+    return nil
+  }
 }
 
 /// The option that chooses a point of the backups.
 struct BackupPointOptions: ParsableArguments {
-  @Option(help: ArgumentHelp("An RFC 3339 time, or a timestamp (default: the latest point).", valueName: "point"))
+  @Option(
+    parsing: .unconditional,
+    help: ArgumentHelp("An RFC 3339 time, or a timestamp (default: the latest point).", valueName: "point"))
   var to: String?
 
   func target() throws(CommandError) -> RestoreTarget {
@@ -87,5 +117,12 @@ struct BackupPointOptions: ParsableArguments {
         "--to must be a time with an offset and at most six decimals, such as 2027-01-05T09:30:00Z, or a timestamp")
     }
     return target
+  }
+
+  /// Returns the point as a value of `filestore.as_of`. The server reads an interval, so that it counts from the cluster's time.
+  func pastTime() throws(CommandError) -> String {
+    if let to, to.hasPrefix("-") { return to }
+    guard case .timestamp(let timestamp) = try target() else { return to ?? "" }
+    return "@\(timestamp)"
   }
 }
