@@ -47,6 +47,7 @@ final class LocalCluster {
       var raw = RawSettings()
       try raw.readFile("\(directory)/\(name)/config.yaml")
       raw.readFlag(.memory, "192MiB")
+      raw.readFlag(.retiredTables, "0")
       nodes[name] = try RunningNode(ServerConfiguration(raw), log: "\(directory)/\(name)/log")
     }
     let client = try Cluster(ClusterDirectory(directory).clientConfiguration(identity: .none)).client

@@ -34,6 +34,16 @@ class NotReady(Exception):
     """A server has not reached the state that was waited for."""
 
 
+def without_retired_tables(filestored):
+    """Returns the variables with which a node frees the space of a dropped table at once. Release 1.2 always does, and lacks the setting."""
+    return {"FILESTORED_RETIRED_TABLES": "0"} if "--retired-tables" in _help(os.path.realpath(filestored)) else {}
+
+
+@functools.cache
+def _help(program):
+    return subprocess.run([program, "--help"], capture_output=True, text=True, check=False).stdout
+
+
 def retry(what, attempt, seconds=120):
     """Returns the first true result of `attempt`, which may raise `OSError`. Raises `NotReady` with the last error after `seconds`."""
     deadline = time.monotonic() + seconds
@@ -235,6 +245,8 @@ class LocalCluster:
 class Cluster(LocalCluster):
     """A cluster for a test. Its nodes use TLS, keep history for a minute, and get the constants of the run (constants.py).
 
+    The nodes remove the storage of dropped tables at once, unless the test sets a `history-retention` in minutes or hours.
+
     Its client records every error code that it sees.
 
     `destroy` checks the data of a healthy cluster. A test that damages data on purpose sets `is_damaged`.
@@ -259,7 +271,10 @@ class Cluster(LocalCluster):
     # -- processes
 
     def _variables(self, node):
-        return constants.environment(self.path, {"FILESTORED_HISTORY_RETENTION": "1m", **self.settings.get(node, {})})
+        own = self.settings.get(node, {})
+        wants_history = own.get("FILESTORED_HISTORY_RETENTION", "").endswith(("m", "h"))
+        defaults = {} if wants_history else without_retired_tables(self._program_paths()[0])
+        return constants.environment(self.path, {"FILESTORED_HISTORY_RETENTION": "1m", **defaults, **own})
 
     def start(self, *nodes):
         """Starts these nodes, or the first three, and does not wait."""

@@ -18,7 +18,7 @@ import urllib.parse
 
 import marks
 from client import A, B, C, CUTS, NODES, Database, Problem, retrying
-from cluster import FSCLUSTER, Cluster, free_ports
+from cluster import FILESTORED, FSCLUSTER, Cluster, free_ports, without_retired_tables
 from seaweedfs import SeaweedFS
 
 TYPES = ("bool", "int64", "float64", "decimal", "text", "bytes", "timestamp", "uuid", "json")
@@ -92,8 +92,9 @@ class BackupCase(unittest.TestCase):
         cls.client, cls.source = cls.database.client, cls.database.cluster.path
         cls.target = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="filestore-restore-")) + "/cluster"
         cls.addClassCleanup(subprocess.run, [FSCLUSTER, "stop", "--force", "--directory", cls.target], capture_output=True)
+        variables = {**os.environ, **without_retired_tables(FILESTORED)}
         for command in (["init", "--node", f"127.0.0.1:{free_ports(1)[0]}"], ["start"]):
-            subprocess.run([FSCLUSTER, *command, "--directory", cls.target], check=True, stdout=subprocess.DEVNULL)
+            subprocess.run([FSCLUSTER, *command, "--directory", cls.target], env=variables, check=True, stdout=subprocess.DEVNULL)
 
     def setUp(self):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="filestore-backup-")))

@@ -71,6 +71,7 @@ def setUpModule():
     global cluster, admin, client
     cluster = Cluster("past-rights", free_ports(1))
     unittest.addModuleCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
+    cluster.settings = {1: {"FILESTORED_HISTORY_RETENTION": "1m"}}
     cluster.start(1)
     cluster.wait_ready(1)
     connections = Connections(cluster)

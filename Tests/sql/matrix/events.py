@@ -448,13 +448,28 @@ class RestoreDatabase(Restoring, name="restore-database"):
 
 
 class RestoreTable(Restoring, name="restore-table"):
+    """The table comes first from a backup, and then from the retained history."""
+
+    settings = {"FILESTORED_HISTORY_RETENTION": "1h"}
+
     def occur(self):
+        self.drop_and_restore(self.back_up)
+
+    def occur_again(self):
+        self.drop_and_restore(self.name_the_present)
+
+    def name_the_present(self):
+        snapshot = self.site.shell("fscluster snapshots pin").strip()
+        self.site.shell(f"fscluster snapshots release {snapshot}")
+        return f"--to {snapshot}"
+
+    def drop_and_restore(self, prepare_source):
         def restore(feature):
             feature.session().rows(f"drop table {feature.main_table} cascade")
-            self.site.shell(f"fscluster restore {backups} --database {feature.database} --table {feature.main_table}")
+            self.site.shell(f"fscluster restore {source} --database {feature.database} --table {feature.main_table}")
 
         with self.trial.preserving(catalog.rows, lambda feature: catalog.definitions(feature, feature.main_table)):
-            backups = self.back_up()
+            source = prepare_source()
             self.trial.each(restore)
 
 

@@ -12,7 +12,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.dont_write_bytecode = True
 sys.path.append(str(ROOT / "Tests/api/lib"))
 
-from cluster import FILESTORED, FSCLUSTER, LocalCluster, free_ports  # noqa: E402
+from cluster import FILESTORED, FSCLUSTER, LocalCluster, free_ports, without_retired_tables  # noqa: E402
 
 SETTINGS = ["--memory", "1GiB", "--cores", "1", "--busy-poll", "off", "--balance", "off", "--auto-analyze", "off", "--history-retention", "168h"]
 
@@ -32,7 +32,9 @@ class Node:
         # Debian 12's valgrind cannot read the debug information.
         run("objcopy", "--strip-debug", FILESTORED, directory / "filestored")
         # The variables of a test run, such as FS_TEST_VALIDATION, would change the counts.
+        # The catalog must have the same size in each round, so dropped tables are removed at once.
         launcher = ["env", "--ignore-environment", f"PATH={os.environ['PATH']}", "FILESTORE_IO_URING=off",
+                    *map("=".join, without_retired_tables(FILESTORED).items()),
                     "valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={directory}/profile", f"--vgdb-prefix={directory}/vgdb"]
         self.cluster = LocalCluster("counted", free_ports(1), launcher=launcher, is_secure=False, arguments=SETTINGS,
                                     programs=(directory / "filestored", FSCLUSTER), directory=directory)

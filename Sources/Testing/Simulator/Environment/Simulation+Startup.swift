@@ -233,9 +233,18 @@ extension Simulation {
     }
     settings.servesSQLTables = options.sql && !options.witness
     settings.historyRetention = traits.historyRetention
+    settings.retiredTablesMax = retiredTablesMax
     settings.scrubEvery = .seconds(1 + options.seed % 3)
     (settings.transactions, settings.changes) = (transactionSettings(), changeSettings())
     return settings
+  }
+
+  /// Most runs of SQL keep retired storage, some of it only up to a small count. A long retention would outlast the final checks.
+  var retiredTablesMax: Int {
+    guard options.sql, !options.standby, options.bystander == nil, traits.historyRetention <= .seconds(10) else {
+      return 0
+    }
+    return [0, 2, 1_000][Int(options.seed % 67 % 3)]
   }
 
   /// Small limits give rounds many pages, and make slow consumers lose their changes.

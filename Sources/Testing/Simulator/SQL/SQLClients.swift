@@ -237,7 +237,7 @@ final class SQLClients: ScriptedClient {
         if rounds % 4 == 1, !focus.readsSnapshots || !isActive {
           _ = RegistrationTask(engine: connection.engine, host: connection).run()
         }
-        isComplete = !sweeper.sweep()
+        isComplete = !sweeper.sweep() && connection.engine.sweeps.retained == nil
         if isActive, phase == .primary { access.drainQueue(connection) }
       } while connection.isUsable && (continues() || !isComplete)
     }
@@ -265,7 +265,8 @@ final class SQLClients: ScriptedClient {
         plpgsql: PLpgSQL(), budget: StatementBudget(bytes: hasServerLimits ? 1 << 30 : 64 << 20),
         resultCacheBytes: 1 << 20, nonce: UInt32(truncatingIfNeeded: random.next()), autoAnalyze: !hasServerLimits,
         largeValues: hasServerLimits ? LargeValueSettings() : LargeValueWorkload.settings(seed: world.options.seed),
-        loads: hasServerLimits ? LoadSettings() : chooseLoadSettings(), validatesStrictly: true)
+        loads: hasServerLimits ? LoadSettings() : chooseLoadSettings(), validatesStrictly: true,
+        retainsStorage: world.retiredTablesMax > 0)
       engines[machine.index] = (machine.generation, engine)
     }
     guard let engine = engines[machine.index]?.engine else { preconditionFailure("the engine exists") }

@@ -139,6 +139,7 @@ final class Harness {
     var segmentBytes: UInt64 = 256 << 10
     var logBytesMax: UInt64 = 8 << 20
     var scrubEvery = Nanoseconds.zero
+    var retiredTablesMax = 0
     /// The size of the cache of applied Raft entries.
     var cacheBytesMax = RaftSettings().cacheBytesMax
     var appendBytesMax = RaftSettings().appendBytesMax
@@ -188,6 +189,7 @@ final class Harness {
     store.growPages = 64
     var settings = settings(identity.node.rawValue, of: count, limits)
     settings.historyRetention = retention
+    settings.retiredTablesMax = resources.retiredTablesMax
     (settings.scrubEvery, settings.placement) = (resources.scrubEvery, resources.placement)
     settings.changes = resources.changes
     settings.transactions = resources.transactions

@@ -83,6 +83,8 @@ package final class TestCluster {
       (.data, path(node, data[node - 1])), (.ca, directory + "/ca"), (.certificate, path(node, "node.pem")),
       (.key, path(node, "node.key")), (.peers, peers),
       (.insecure, isInsecure ? "on" : "off"), (.cores, "1"),
+      // Tests wait for the space and the shards of dropped tables.
+      (.historyRetention, "10s"), (.retiredTables, "0"),
     ]
     for (setting, text) in values + changes { raw.readFlag(setting, text) }
     return try ServerConfiguration(raw)
