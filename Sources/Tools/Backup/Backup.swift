@@ -15,6 +15,7 @@
 // - Times/: the mapping from times to timestamps.
 // - Results/: what the cluster records about its backups.
 // - Restore/: the restore of a cluster, or of single objects of SQL.
+// - History/: the restore of a table from the cluster's retained history, without a backup.
 //
 // # Invariants
 //

@@ -129,6 +129,8 @@ package enum SubscriptionCommand: Equatable, Sendable {
   case replace(TableID, at: Timestamp)
   /// Updates a `BackupResult` of the subscription. It needs cluster version 4.
   case recordBackup(name: String, BackupResult.Kind, BackupResult.Outcome)
+  /// Like `replace` or, without a timestamp, a drop, but keeps the closed shards even without a subscription. It needs cluster version 4.
+  case retire(TableID, replacedAt: Timestamp?)
 
   package func encode(into writer: inout ByteWriter) {
     func write(_ tag: UInt8, _ table: TableID?) {
@@ -165,6 +167,9 @@ package enum SubscriptionCommand: Equatable, Sendable {
       writer.writeSized(name)
       writer.write(kind.rawValue)
       outcome.encode(into: &writer)
+    case .retire(let table, let timestamp):
+      write(78, table)
+      writer.writeTimestamp(timestamp)
     }
   }
 
@@ -205,6 +210,9 @@ package enum SubscriptionCommand: Equatable, Sendable {
     case 77:
       guard let table = try table(), let timestamp = try reader.readTimestamp() else { throw .truncated }
       self = .replace(table, at: timestamp)
+    case 78:
+      guard let table = try table() else { throw .truncated }
+      self = .retire(table, replacedAt: try reader.readTimestamp())
     default: throw .invalid("an unknown command for subscriptions")
     }
   }

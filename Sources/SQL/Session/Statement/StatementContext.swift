@@ -261,7 +261,10 @@ extension StatementContext: ExecutionEnvironment {
   package func read(_ table: SystemTableDescriptor, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?) throws
     -> (vectors: [[Datum]], count: Int)
   {
-    try node.engine.builtIns.read(table, positions: positions, keys: keys, session)
+    if let transaction = session.currentTransaction, transaction.readsPast {
+      try PastAccess(session.access, transaction).checkRead(of: table)
+    }
+    return try node.engine.builtIns.read(table, positions: positions, keys: keys, session)
   }
 
   package func read(_ sequence: SequenceDescriptor) throws -> [Datum] {
