@@ -1758,7 +1758,7 @@ paths:
                              readers: *diagnosticList, object_names: *diagnosticList, backlogs: *diagnosticList, usage: *diagnosticList,
                              most_sessions: {type: object}, failing_subscriptions: *diagnosticList, contained_traps: *diagnosticList,
                              most_sql_memory: {type: object}, stalls: *diagnosticList, failing_expiry: *diagnosticList, stuck_leases: *diagnosticList,
-                             apply_delays: *diagnosticList,
+                             apply_delays: *diagnosticList, wrong_clock: {type: object},
                              lost_consumers: *diagnosticList, failing_logins: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
@@ -1787,6 +1787,21 @@ paths:
                       type: object
                       required: [kind, severity, nodes, cause, remedy]
                       properties: {kind: *text, severity: *text, nodes: *diagnosticLines, cause: *text, remedy: *text, table: *text}
+
+  /v1/clock/confirm:
+    post:
+      operationId: confirmClock
+      summary: Accept the time to which the clock of a cluster's only node has jumped
+      responses:
+        <<: *errors
+        "200":
+          description: The size of the confirmed jump, which is 0 if there was none.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node, confirmed_ms]
+                properties: {node: *text, confirmed_ms: *count}
 
   /v1/profile:
     post:

@@ -251,6 +251,14 @@ groups:
           summary: 'Expired rows of {{ $value }} tables in cluster {{ $labels.cluster }} cannot be deleted.'
           runbook_url: Docs/Operating/Runbooks.md#filestoreexpiryfailing
 
+      - alert: FileStoreClockWrong
+        expr: filestore_clock_difference_seconds > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The clock of {{ $labels.instance }} differs from the time of cluster {{ $labels.cluster }} by {{ $value | humanizeDuration }}.'
+          runbook_url: Docs/Operating/Runbooks.md#filestoreclockwrong
+
       - alert: FileStoreTrapContained
         expr: increase(filestore_sql_contained_traps_total[1h]) > 0
         labels: {severity: warning}

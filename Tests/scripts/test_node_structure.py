@@ -13,7 +13,7 @@ NODE_FILES = {"Node/Node.swift", "Node/Node+Driver.swift"}
 LAYERS = {
     "Lane": [
         ["Core", "DiskPool", "Shares", "Tracing", "Turns", "Wire"],
-        ["Peers", "Routing", "Rendering"],
+        ["Peers", "Clock", "Routing", "Rendering"],
         ["Replication", "Pacing", "Reads", "MVCC", "LockDrain"],
         ["Transactions", "LockReclaim", "TableFences", "CachedTables"],
         ["Sessions", "TableLocks", "ChangeReports", "ReplicaReads", "RemoteLocks"],

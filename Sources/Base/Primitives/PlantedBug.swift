@@ -329,6 +329,8 @@
     case watcherJoinsEarly = "watcher-joins-early"
     /// An expired row is deleted without a second look at its time under the lock.
     case expiryNotRechecked = "expiry-not-rechecked"
+    /// A node takes its own wall clock for the cluster's time.
+    case clusterTimeIsOwnClock = "cluster-time-is-own-clock"
     /// A `ctid` stands for a key, whichever row has it.
     case ctidIgnoresContents = "ctid-ignores-contents"
     /// Every session numbers its `ctid`s from the same block.

@@ -59,7 +59,7 @@ package enum NodeEvent {
   case utilizationMeasured(percent: Int)
   /// The transactions of the whole node's sessions since the previous such event, busiest database first. Lane 0 gets it.
   case clientLoadMeasured([ClientLoad])
-  /// A periodic reading of the wall clock, for the times in change feeds.
+  /// A periodic reading of the wall clock at the time of the step, for the cluster's time and the times in change feeds.
   case wallClockRead(DateTime)
   /// The other datacenter has answered a `LinkSend`, or the driver has failed to reach it.
   case linkReplied(id: UInt64, Result<[UInt8], Problem>)
@@ -150,6 +150,8 @@ package enum Notice: Equatable, Sendable {
   case job(UInt64, String)
   /// This node has learned that the cluster was finalized at this version.
   case clusterVersionRaised(ClusterVersion)
+  /// The wall clock of the only voter has jumped ahead, and the cluster's time has not followed it.
+  case clockJumped(seconds: Int64)
   /// The value in effect has changed. `overrides` is what the node's own configuration says, if that no longer counts.
   case settingChanged(ClusterSetting, value: String, overrides: String?)
   case checkpointBegan

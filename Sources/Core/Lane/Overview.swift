@@ -12,6 +12,7 @@
 //     Replication, Reads, MVCC, LockDrain  the data path, leadership transfers
 //     Pacing                               in the same layer: when the commands of large work are proposed
 //     Routing, Peers, Rendering            pending requests, links, reply bodies
+//     Clock                                in the same layer: the cluster's time
 //     Core, DiskPool, Tracing, Wire        the lane, its replicas, page reads, free space and its loans, spans, codecs
 //     Turns                                the budget of a turn, and the tasks that run at its end
 //     Shares                               the fair pool and the queue by which roles divide a limited resource

@@ -290,6 +290,10 @@ extension Node {
   package var linkActivity: LinkActivity { linkRunner.activity }
   package var linkBytesReceived: UInt64 { linkRunner.remote.receivedBytes }
   package var wallTime: DateTime { lane.wallTime }
+  /// Only lane 0 knows the cluster's time. See `ClockExchange`.
+  package var clusterTime: ClusterTimeEstimate? { peerDispatcher.clocks.estimate }
+  package var clockDifference: ClusterClock.Difference? { peerDispatcher.clocks.difference }
+  package func confirmClockJump() -> Int64 { peerDispatcher.clocks.confirmJump() }
   package var shards: [ShardID] { replicaSet.replicas.map(\.shard) }
   /// The shards that were touched in the current or the previous turn.
   package var activeShards: [ShardID] {

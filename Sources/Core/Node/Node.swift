@@ -381,7 +381,9 @@ package final class Node {
       lane.utilizationPercent = percent
       activity.noteUtilization(percent: percent)
     case .clientLoadMeasured(let loads): clientTracker.measured(loads)
-    case .wallClockRead(let time): lane.noteWallClock(time)
+    case .wallClockRead(let time):
+      lane.noteWallClock(time)
+      peerDispatcher.clocks.wallClockRead(time)
     case .linkReplied(let id, let result): linkRunner.remote.replied(to: id, result)
     case .failoverReplied(let id, let reply): linkRunner.witness.replied(to: id, reply)
     case .turnEnded: turns.endTurn()

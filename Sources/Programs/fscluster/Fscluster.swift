@@ -52,7 +52,7 @@ struct Fscluster: ParsableCommand {
       Merge.self,
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
       CheckCommand.self, DoctorCommand.self, TopCommand.self, ProfileCommand.self, DebugBundleCommand.self,
-      SettingsCommand.self, Upgrade.self,
+      SettingsCommand.self, ClockCommand.self, Upgrade.self,
       FormatCommand.self, Inspect.self, Verify.self, Dump.self, Keys.self, Kubernetes.self, CompletionCommand.self,
       DevelopmentCommand.self,
     ])

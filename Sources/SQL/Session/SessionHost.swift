@@ -47,8 +47,10 @@ package protocol SessionHost: AnyObject {
   /// Whether the cluster has never had another node, as of the lane's catalog. All engines of the node must then share a `PolicyEpoch`.
   var isOnlyNode: Bool { get }
   var now: Instant { get }
-  /// Microseconds since 1970.
+  /// The node's own clock, in microseconds since 1970. It may be wrong by any amount, so nothing may be deleted by it.
   var wallTime: Int64 { get }
+  /// The time for work that cannot be undone. Such work has to wait while it is nil, which it is without a majority's clocks.
+  var clusterTime: ClusterTime? { get }
   var interruption: Interruption? { get }
   /// Forgets a cancel request. Termination is permanent.
   func clearCancellation()

@@ -9,6 +9,7 @@ package struct Finding: Encodable, Equatable {
     case fullDisk = "full-disk"
     case slowDisk = "slow-disk"
     case certificate
+    case clock
     case standbyLag = "standby-lag"
     case lockContention = "lock-contention"
     case oldSnapshot = "old-snapshot"

@@ -103,6 +103,7 @@ package struct WorkloadReport: Decodable {
   var applyDelays: [DelayedReplica]?
   var containedTraps: [ContainedTraps]?
   var failingLogins: [FailingLogins]?
+  var wrongClock: WrongClock?
   var standby: LinkReport?
   var mostSessions: UserSessions?
   var mostSqlMemory: MemoryHolder?

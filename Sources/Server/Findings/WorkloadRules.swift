@@ -14,6 +14,7 @@ package struct WorkloadRules {
   private let delays: [Finding]
   private let traps: [Finding]
   private let logins: [Finding]
+  private let clocks: [Finding]
 
   /// The reports may lack some nodes, and need not be from the same instant.
   package init(_ reports: [WorkloadReport], snapshotAgeSeconds: UInt64) {
@@ -26,6 +27,7 @@ package struct WorkloadRules {
     lost = reports.compactMap { $0.lostConsumers }.first ?? []
     leases = reports.flatMap { $0.stuckLeases ?? [] }
     delays = DelayedReplica.findings(in: reports)
+    clocks = reports.compactMap { $0.wrongClock?.finding(on: $0.node) }
     let traps = reports.flatMap { report in (report.containedTraps ?? []).map { $0.finding(on: report.node) } }
     self.traps = traps.filter { $0.severity == .critical } + traps.filter { $0.severity != .critical }
     logins = reports.flatMap { report in (report.failingLogins ?? []).map { $0.finding(on: report.node) } }
@@ -37,7 +39,7 @@ package struct WorkloadRules {
       delays, locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.reachedShares,
       limits.nearLimits,
       limits.largeDatabases, limits.nearlyFullDisks, subscriptions, expiry.map { $0.finding },
-      leases.map { $0.finding }, traps, logins,
+      leases.map { $0.finding }, traps, logins, clocks,
     ]
     return byRule.flatMap { $0.prefix(Self.findingsPerRuleMax) }
   }

@@ -26,6 +26,7 @@
 // - Boot/: startup, including io_uring, the data directory, recovery and certificates.
 // - Lanes/: the threads of the other lanes, their directories, and the messages between lanes.
 // - Certificates/: the TLS contexts and the token verifier, reloading, and expiry warnings.
+// - Clock/: the report of a wrong wall clock, and the confirmation of a jump.
 // - Encryption/: key rotation, and the destruction of old keys.
 // - Memory/: the division of the memory budget, the measurement that enforces it, and the lanes' shares of the page cache.
 // - Files/: the log segments and the page file. `DiskDriver` performs the node's effects on them.
@@ -420,7 +421,7 @@ package final class Server {
         at: now, utilizationPercent: percent, headroom: memoryMonitor.headroom, lanes: lanes.count)
       if let heapBytes { hugePages.collapseCodeAndHeap(heapBytesMax: heapBytes) }
     }
-    step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
+    readWallClock()
     keys.maintain()
     health.checkOtherLanes(at: now)
     clients.sql.releaseIdleWorkers()
@@ -445,6 +446,13 @@ package final class Server {
       counts.requests &+ counts.entriesApplied &+ counts.snapshotBytesReceived &+ counts.snapshotBytesSent
       &+ counts.checkpoints
     if idleDetector.hasBeenIdle(work: work, at: now) { Allocator.trim() }
+  }
+
+  /// The node takes the reading for that at the start of the turn. If it were later, a long turn would put the cluster's time ahead.
+  private func readWallClock() {
+    let nanoseconds = wallTime()
+    let elapsed = max(bootTime(), now) - now
+    step(.wallClockRead(DateTime(microseconds: Int64(nanoseconds / 1_000) - Int64(elapsed.rawValue / 1_000))))
   }
 
   /// Does the periodic work that concerns all lanes.
@@ -600,6 +608,7 @@ package final class Server {
     process.addLoop(&page)
     if lanes.isFirst {
       nodeMetrics.addAudit(&page)
+      ClockReport(node: node).addMetrics(to: &page)
       sql.reports.addProcessMetrics(to: &page)
       VersionMetrics(node: node).addVersions(&page)
       process.addProcess(&page)

@@ -201,6 +201,9 @@ private final class TrioHost: SessionHost {
   var now: Instant { trio.now }
   /// From 2026-01-15 12:00:00 UTC.
   var wallTime: Int64 { 1_768_478_400_000_000 + Int64(trio.now.nanoseconds / 1_000) }
+  var clusterTime: ClusterTime? {
+    ClusterTimeEstimate(agreed: ClockReading(microseconds: wallTime, readAt: now)).time(at: now)
+  }
   var interruption: Interruption? { nil }
   func clearCancellation() {}
 }

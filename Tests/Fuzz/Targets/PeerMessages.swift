@@ -42,6 +42,7 @@ extension FuzzTarget {
       .statusRequest(id: 4), .statusReply(id: 5, status),
       .diagnosticRequest(id: 6, .metrics, argument: [7]), .diagnosticReply(id: 6, Reply(outcome: .text, body: [8])),
       .stateHash(Node.systemShard, StateHash(index: LogIndex(256), hash: 7)), .checkpointing(.seconds(5)), .alive,
+      .wallClock(microseconds: 1_800_000_000_000_000),
       .changeReport(
         .report(id: 8, ChangeReport(incarnation: Incarnation(1), start: .init(), entries: [.init(shard: ShardID(100))]))
       ),

@@ -27,7 +27,7 @@ extension FuzzTarget {
         let read: Operation = snapshot.map { .snapshot($0, scan) } ?? scan
         checkIsForwarded(transaction?.call(scan) ?? read)
       case .certificates, .encryption, .linkIdentity, .openAPI, .probe, .watchShards, .feed, .sql, .diagnostics,
-        .profile, .warnings, .access, .restore, .restoreStorage, .check, .watch:
+        .profile, .warnings, .access, .restore, .restoreStorage, .check, .watch, .confirmClock:
         break
       case .faults(let change): require(change.diskDelay ?? .zero <= .seconds(60), "a delay within its limit")
       case .rejected(let problem, let allow): checkProblem(problem, allow)

@@ -89,6 +89,26 @@ import Testing
     }.get()
   }
 
+  @Test func auditRecordsAreNotPrunedByTheClockOfOneNode() throws {
+    node.run(["alter system set audit_log = on", "create role ann", "alter system set audit_retention = '48h'"])
+    let day: Int64 = 86_400_000_000
+    for lead in [1_000 * day, nil] {
+      let isUnfinished = try onSessionThread { [node] in
+        Result {
+          let host = MemoryHost(node)
+          let session = host.makeSession(user: Role.administratorName)
+          defer { withExtendedLifetime(host) {} }
+          host.wallTime += 1_000 * day
+          host.clockLead = lead
+          try AuditLog(session).append()
+          return try AuditLog(session).prune()
+        }
+      }.get()
+      #expect(isUnfinished == (lead == nil))
+      #expect(try auditLog().map(\.sequence) == [1, 2, 3])
+    }
+  }
+
   @Test func expiredAuditRecordsArePrunedExceptForTheLast() throws {
     #expect(node.run("alter system set audit_retention = 90") == ["ERROR 22023"])
     node.run(["alter system set audit_log = on", "create role ann"])

@@ -165,7 +165,7 @@ class Sweep(Case):
     INSPECT_STORAGE = {"dump", "inspect", "verify"}
     WITHOUT_TABLES = {
         "init", "start", "stop", "restart", "ready", "token", "certs", "keys", "format", "kubernetes", "completion", "profile", "join", "replace",
-        "drain", "move", "migrate"}
+        "drain", "move", "migrate", "clock"}
     COMMANDS = [
         "status --verbose", "status --json", "tables", "tables describe orders", "tables describe orders --json", "get orders eu 1",
         "scan orders", """put orders '{"region":"eu","id":99}'""",

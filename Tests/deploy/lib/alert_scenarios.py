@@ -133,6 +133,8 @@ SCENARIOS = [
     ("a certificate has two days left", on([1], {EXPIRY: constant(2 * DAY)}), ["CertificateExpiryImminent"]),
     ("a certificate has expired", on([1], {EXPIRY: constant(60)}), ["CertificateExpiryImminent"]),
     ("a new certificate is rejected", on([1], {"certificate_reload_failures_total": last(5, 1, before=0)}), ["CertificateReloadFailed"]),
+    ("a clock is slightly off", on([1], {"clock_difference_seconds": constant(2)}), []),
+    ("a clock is wrong", on([1], {"clock_difference_seconds": constant(3600)}), ["ClockWrong"]),
     ("a backup is running late", on([1], {"fscluster_backup_newest_timestamp_seconds": constant(-3600)}), []),
     ("backups have stopped", on([1], {"fscluster_backup_newest_timestamp_seconds": constant(-DAY)}), ["BackupTooOld"]),
     ("the backups have a gap", on([2], {'lost_consumers{kind="backup"}': constant(1)}), ["BackupGap"]),

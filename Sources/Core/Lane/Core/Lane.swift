@@ -93,7 +93,7 @@ package final class Lane {
 
   package func advance(to time: Instant) { now = max(now, time) }
   package func noteWallClock(_ time: DateTime) { wallClock = (time, now) }
-  /// The wall-clock time, which is only reported and never decides anything.
+  /// The wall-clock time, which is only reported and never decides anything. `ClockExchange` has the cluster's time.
   package var wallTime: DateTime {
     DateTime(microseconds: wallClock.time.microseconds + Int64((now - wallClock.readAt).rawValue / 1000))
   }

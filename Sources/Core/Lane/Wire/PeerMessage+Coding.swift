@@ -14,6 +14,7 @@ private enum Kind: UInt8 {
   case diagnosticRequest = 60
   case diagnosticReply
   case trace = 67
+  case wallClock = 70
   case version = 73
   case changeReport, linkWork
   case forwardsPending = 80
@@ -77,6 +78,7 @@ extension PeerMessage {
     case .checkpointing(let time): writer.write(time.rawValue)
     case .relay(let message): message.encode(into: &writer)
     case .alive: break
+    case .wallClock(let microseconds): writer.write(UInt64(clamping: microseconds))
     case .storage(let claim): claim.encode(into: &writer)
     case .version(let message): message.encode(into: &writer)
     case .changeReport(let message): message.encode(into: &writer)
@@ -110,6 +112,7 @@ extension PeerMessage {
     case .checkpointing: .checkpointing
     case .relay: .relay
     case .alive: .alive
+    case .wallClock: .wallClock
     case .version: .version
     case .storage: .storage
     case .changeReport: .changeReport
@@ -193,6 +196,10 @@ extension PeerMessage {
     case .checkpointing: return .checkpointing(Nanoseconds(try body.read()))
     case .relay: return .relay(try RelayMessage(from: &body))
     case .alive: return .alive
+    case .wallClock:
+      let microseconds: UInt64 = try body.read()
+      guard microseconds < 1 << 60 else { throw .invalid("wall clock out of range") }
+      return .wallClock(microseconds: Int64(microseconds))
     case .storage: return .storage(try StorageClaim(from: &body))
     case .version: return .version(try VersionMessage(from: &body))
     case .changeReport: return .changeReport(try ChangeReportMessage(from: &body))

@@ -29,6 +29,8 @@ package enum PeerMessage: Equatable, Sendable {
   indirect case relay(RelayMessage)
   /// A node heartbeat, sent when there has been no other message for a while.
   case alive
+  /// The sender's wall clock, in microseconds since 1970. It is sent from cluster version 4.
+  case wallClock(microseconds: Int64)
   case staleDisks(StaleDiskMessage)
   indirect case version(VersionMessage)
   indirect case storage(StorageClaim)

@@ -17,6 +17,7 @@ final class PeerDispatcher {
   private let router: RequestRouter
   private let rerouter: Rerouter
   let forwardAudit: ForwardAudit
+  let clocks: ClockExchange
   private let raftDriver: RaftDriver
   private let timestamps: TimestampClient
   private let snapshotSender: SnapshotSender
@@ -56,6 +57,7 @@ final class PeerDispatcher {
     self.router = router
     self.rerouter = rerouter
     forwardAudit = ForwardAudit(lane: lane, peerSet: peerSet, router: router, rerouter: rerouter)
+    clocks = ClockExchange(lane: lane, peerSet: peerSet)
     self.raftDriver = raftDriver
     self.timestamps = timestamps
     self.snapshotSender = snapshotSender
@@ -184,6 +186,7 @@ final class PeerDispatcher {
     case .stateHash(let shard, let state):
       replicaSet.replica(shard).map { consistencyChecker.stateHashReceived($0, state, by: node) }
     case .alive, .recovery: break
+    case .wallClock(let microseconds): clocks.received(microseconds: microseconds, from: node)
     case .version(let message): upgrades.received(message, from: node)
     case .storage(let claim): plaintextGuard.received(claim, from: node)
     case .changeReport(let message): changeSurvey.received(message, from: node)

@@ -182,6 +182,7 @@ final class TurnScheduler {
       timestamps.retryThroughPeer()
       plaintextGuard.announceWhenDue()
       peerDispatcher.forwardAudit.runWhenDue()
+      peerDispatcher.clocks.sendWhenDue()
       peerDispatcher.reviewDetours()
     }
     while let replica = replicaSet.takeDue() {

@@ -187,7 +187,10 @@ package final class StorageSweeper {
   }
 
   /// Whether the value of a claim is a time in the past.
-  private func hasPassed(_ expiry: [UInt8]) -> Bool { Int64(String(utf8: expiry)) ?? .max < session.node.host.wallTime }
+  private func hasPassed(_ expiry: [UInt8]) -> Bool {
+    guard let end = Int64(String(utf8: expiry)), let time = session.node.host.clusterTime else { return false }
+    return end < time.microseconds
+  }
 
   // MARK: - Removal
 

@@ -26,7 +26,7 @@ package final class AccessService {
   }
 
   private let session: SessionState
-  private var now: UInt64 { UInt64(session.node.host.wallTime / 1_000_000) }
+  private var now: UInt64 { UInt64(clamping: session.node.bestKnownTime / 1_000_000) }
 
   private static let tokensMax = 10_000
   /// The limits for the tokens that users issue to themselves.
@@ -131,9 +131,7 @@ package final class AccessService {
       guard editor.policy.role(named: user)?.canLogIn == true else {
         throw Problem(.notFound, "There is no role \(user) that can log in. Create it with `fscluster users create`.")
       }
-      for (key, old) in editor.policy.tokens where old.expires <= now {
-        try editor.write(key, nil, isRestrictive: false)
-      }
+      if let time = session.node.host.clusterTime { try removeTokens(expiredAt: time, editor) }
       let tokens = editor.policy.tokens
       guard tokens.count < Self.tokensMax,
         editor.principal.isSuperuser || tokens.count(where: { $0.value.issuer == user }) < Self.ownTokensMax
@@ -143,6 +141,12 @@ package final class AccessService {
     var description = TokenDescription(token)
     description.token = text
     return Reply(outcome: .created, body: description.json)
+  }
+
+  private func removeTokens(expiredAt time: ClusterTime, _ editor: PolicyEditor) throws {
+    for (key, token) in editor.policy.tokens where token.expires <= time.seconds {
+      try editor.write(key, nil, isRestrictive: false)
+    }
   }
 
   private func revokeToken(_ serial: String) throws -> Reply {

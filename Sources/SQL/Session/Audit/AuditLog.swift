@@ -141,7 +141,8 @@ package struct AuditLog {
     guard let table = ServiceTable(Self.tableName, session.node), !session.node.isStandby,
       case let retention = try session.access.read().auditOptions.retentionSeconds, retention > 0
     else { return false }
-    let horizon = DateTime(microseconds: session.node.host.wallTime - Int64(retention) * 1_000_000)
+    guard let time = session.node.host.clusterTime else { return true }
+    let horizon = DateTime(microseconds: time.microseconds - Int64(retention) * 1_000_000)
     for _ in 0..<Self.pruningStepsMax {
       guard try session.node.autonomously({ try prune(before: horizon, from: table, $0) }) else { return false }
     }

@@ -40,7 +40,7 @@ package struct InheritedRecords {
       let name = try conversion.records ?? createStorage()
       conversion.records = name
       conversion.expiry = max(
-        conversion.expiry, transaction.node.host.wallTime + 1_000 * Int64(lifetime) + Self.marginMicroseconds)
+        conversion.expiry, transaction.node.bestKnownTime + 1_000 * Int64(lifetime) + Self.marginMicroseconds)
       let target = try stored(name)
       try write(
         page.records.compactMap { record in
@@ -63,7 +63,7 @@ package struct InheritedRecords {
         var writer = ByteWriter()
         writer.write(new.record.sequence)
         writer.write(
-          transaction.node.host.wallTime + 1_000 * Int64(new.record.ttlMilliseconds) + Self.clockMarginMicroseconds)
+          transaction.node.bestKnownTime + 1_000 * Int64(new.record.ttlMilliseconds) + Self.clockMarginMicroseconds)
         writer.writeBytes(new.record.reply.asBatch.encoded())
         return (new.key, KeyValueTable.row(writer.bytes))
       })
@@ -73,9 +73,9 @@ package struct InheritedRecords {
   /// state key of its first row.
   package func result(for key: IdempotencyKey, row: [UInt8], of table: TableDescriptor) throws -> CommandResult? {
     guard let conversion = table.conversion, let name = conversion.records,
-      transaction.node.host.wallTime < conversion.expiry,
+      transaction.node.bestKnownTime < conversion.expiry,
       let found = try storage.get([self.key(key.name, row: key.sequence == 0 ? row : nil, in: try stored(name))])[0],
-      case let (sequence, expiry, result) = try decode(found), transaction.node.host.wallTime < expiry,
+      case let (sequence, expiry, result) = try decode(found), transaction.node.bestKnownTime < expiry,
       key.sequence <= sequence
     else { return nil }
     return key.sequence == sequence ? .replayed(result) : .superseded

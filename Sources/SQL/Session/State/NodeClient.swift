@@ -304,6 +304,10 @@ package final class NodeClient: StorageSession {
 
   package var clockTime: Int64 { host.wallTime - Microseconds.unixEpoch }
 
+  /// The cluster's time if that is known, and otherwise the node's own, in microseconds since 1970. It is for a request that sets or
+  /// checks a deadline, and cannot wait.
+  package var bestKnownTime: Int64 { host.clusterTime?.microseconds ?? host.wallTime }
+
   /// Begins a client's statement or call. The timeout defaults to the setting `statement_timeout`.
   package func startStatementTimer(timeout: Nanoseconds? = nil) {
     statements.hasReadPolicy = false

@@ -46,7 +46,7 @@ extension Route {
     case .diagnostics(let query):
       query.includesKeys ? .superuser : query.includesDetails ? .administration : .monitoring
     case .linkIdentity, .warnings, .check(.lastResult): .monitoring
-    case .faults, .profile: .administration
+    case .faults, .profile, .confirmClock: .administration
     case .restore, .restoreStorage, .check: .superuser
     }
   }

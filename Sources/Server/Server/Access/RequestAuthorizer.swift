@@ -272,7 +272,7 @@ extension Route {
     case .watch(let request): .feed(.open(request.options))
     case .restoreStorage(let operation, _): operation
     case .watchShards, .access, .sql, .probe, .openAPI, .rejected, .certificates, .encryption, .diagnostics,
-      .linkIdentity,
+      .linkIdentity, .confirmClock,
       .warnings, .faults, .profile, .restore, .check:
       nil
     }
@@ -284,7 +284,7 @@ extension Route {
     case .operation(.renewSnapshot), .operation(.subscription(.acknowledge)), .operation(.recover(lost: nil)): false
     case .operation(.feed(.subscribe)), .operation(.recover): true
     case .operation(let operation): operation.isWrite && ![.tables, .login].contains(operation.rule(in: nil))
-    case .certificates, .encryption, .faults: !isRead
+    case .certificates, .encryption, .faults, .confirmClock: !isRead
     case .restore(let call): call.step == .begin
     case .check(.start), .check(.dropStorage): true
     default: false

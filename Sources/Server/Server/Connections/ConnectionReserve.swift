@@ -69,6 +69,7 @@ package struct ConnectionReserve {
     case .operation(let operation): return serves(operation)
     case .probe, .certificates, .encryption, .linkIdentity, .faults, .diagnostics, .warnings, .check(.lastResult):
       return true
+    case .confirmClock: return true
     case .sql, .access: return isSuperuser
     case .stream, .watchShards, .feed, .watch, .openAPI, .profile, .restore, .restoreStorage, .check, .rejected:
       return false

@@ -98,6 +98,7 @@ final class Diagnostics {
     if case let failing = clients.failingExpiry, !failing.isEmpty { json.add("failing_expiry", failing) }
     if case let lost = clients.lostConsumers, !lost.isEmpty { json.add("lost_consumers", lost) }
     if case let stuck = node.stuckClientLeases, !stuck.isEmpty { json.add("stuck_leases", stuck) }
+    if let clock = ClockReport(node: node).problem { json.add("wrong_clock", json: clock) }
     if case let delays = applyDelays.json, !delays.isEmpty { json.add("apply_delays", delays) }
     if case let traps = clients.containedTraps, !traps.isEmpty { json.add("contained_traps", traps) }
     if node.settings.me.node.isHost, case let failing = passwords.failingLogins, !failing.isEmpty {

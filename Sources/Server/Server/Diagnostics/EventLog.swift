@@ -91,6 +91,7 @@ extension Notice {
     case .becameLeader, .leaderChanged, .steppedDown, .transferringLeadership: .leader
     case .removed, .becamePlaceholder, .logDiscarded, .split, .lanesInUse: .shard
     case .job: .job
+    case .clockJumped: .node
     case .undecodable, .peerOutdated, .clusterVersionRaised, .settingChanged: .peer
     case .recoveryBegan, .transactionDamaged, .advisoryLocksLost: .quorum
     case .shortage, .checkpointFailed, .snapshotLacksSpace, .pinnedSnapshotReleased, .changesEvicted, .reencrypted:

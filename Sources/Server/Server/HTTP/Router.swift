@@ -31,6 +31,8 @@ package enum Route: Equatable {
   /// This node's measurements, and a CPU profile of it.
   case diagnostics(DiagnosticsQuery)
   case profile(seconds: Int)
+  /// Accepts a jump of this node's wall clock.
+  case confirmClock
   /// What blocks writers, holds back garbage collection or nears a limit, in the whole cluster.
   case warnings(snapshotAgeSeconds: UInt64)
   case encryption(EncryptionRequest)
@@ -90,6 +92,7 @@ package enum Router {
     }
     if collection.equals("replication") { return ReplicationRoutes.route(head, target) }
     if collection.equals("encryption") { return EncryptionRoutes.route(head, target) ?? unknownPath(head) }
+    if collection.equals("clock") { return ClockReport.route(head, target) ?? unknownPath(head) }
     if collection.equals("upgrade") { return UpgradeRoutes.route(head, target) }
     if collection.equals("settings") { return SettingsRoutes.route(head, target) ?? unknownPath(head) }
     if collection.equals("restore") { return RestoreRoutes.route(head, target) ?? unknownPath(head) }

@@ -96,6 +96,9 @@ struct NoticeLog {
       log.warning(
         "removing the oldest changes of a shard; a consumer that has not read them must start again from a snapshot",
         metadata: ["shard": "\(shard)", "limit_bytes": "\(bytesMax)"])
+    case .clockJumped(let seconds):
+      log.warning(
+        "the clock has jumped ahead; correct it, or run `fscluster clock confirm`", metadata: ["seconds": "\(seconds)"])
     case .settingChanged(let setting, let value, nil):
       log.info("applied a cluster setting", metadata: ["setting": "\(setting.name)", "value": "\(value)"])
     case .settingChanged(let setting, let value, let own?):

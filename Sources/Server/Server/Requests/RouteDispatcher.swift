@@ -229,6 +229,8 @@ final class RouteDispatcher {
     case .certificates: certificates.serve(view, handle, connection, session)
     case .diagnostics(let query): doctor.report(query, handle, connection, session)
     case .profile(let seconds): doctor.startProfile(seconds: seconds, handle, connection)
+    case .confirmClock:
+      laneRequests.serveInFirstLane(handle, connection) { server, _ in ClockReport(node: server.node).confirmJump() }
     case .warnings(let seconds): sql.serveWarnings(snapshotAgeSeconds: seconds, handle, connection)
     case .encryption(let request): encryption.serve(request, handle, connection)
     case .faults(let change):

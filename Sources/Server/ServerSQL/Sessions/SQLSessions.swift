@@ -319,6 +319,7 @@ final class SQLSessions: SessionRunner {
   func stopWorkers() { scheduler.stop() }
 
   func startBackgroundWork(at now: Instant) {
+    shared.clusterTime.withLock { [estimate = node.clusterTime] in $0 = estimate }
     launchSubscriptions()
     registration.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     replicaRules.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)

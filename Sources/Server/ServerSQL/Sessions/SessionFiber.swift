@@ -417,6 +417,8 @@ extension SessionFiber: SessionHost {
   var tracer: (any StatementTracer)? { spans }
   var now: Instant { Condition.now }
   var wallTime: Int64 { Int64(FSRing.wallTime() / 1_000) }
+  /// The estimate has an instant of the node's clock, which differs from `now` after the machine was suspended.
+  var clusterTime: ClusterTime? { home.sessions.shared.clusterTime.withLock { $0 }?.time(at: bootTime()) }
 
   var interruption: Interruption? {
     switch interruptionLevel.load(ordering: .relaxed) {

@@ -22,6 +22,8 @@ package final class SharedSessionState: SQLProvider {
   let latencies = StatementLatencies()
   let monitor: StatementMonitor
   let moved = MovedSessions()
+  /// Lane 0 renews it about once a second.
+  let clusterTime = SessionMutex<ClusterTimeEstimate?>(nil)
   package let policyEpoch = PolicyEpoch()
   let statementBudget: StatementBudget
   let catalogBudget: CatalogBudget

@@ -39,7 +39,7 @@ final class ExpiryWorkload {
   func act(_ connection: SQLConnection) throws(SQLError) {
     switch clients.random.below(8) {
     case 0: try check(connection)
-    case 1...3: expire(connection, polls: 1)
+    case 1...3: Self.expire(connection, polls: 1)
     default: try insertAndExtend(connection)
     }
   }
@@ -52,7 +52,7 @@ final class ExpiryWorkload {
     try connection.query(
       "insert into permits values (\(id), 'epoch'), (\(id + 1), 'epoch'); insert into permit_parts values (\(id + 1))")
     let rows = try connection.query("begin; update permits set ends = 'infinity' where id = \(id) returning id")
-    clients.inAnotherSession { [self] in expire($0, polls: 1) }
+    clients.inAnotherSession { Self.expire($0, polls: 1) }
     connection.sleep(.microseconds(clients.random.below(30_000)))
     try connection.query("commit")
     clients.world.counters.count(.sqlCommitted)
@@ -60,7 +60,7 @@ final class ExpiryWorkload {
   }
 
   /// Does the work of `ExpiryScheduler`, on any node and from the start of the index.
-  private func expire(_ connection: SQLConnection, polls: Int) {
+  static func expire(_ connection: SQLConnection, polls: Int) {
     var progress: [ExpiryTarget: ExpiryProgress] = [:]
     for _ in 0..<polls {
       let poll = try? ExpiryPoll(engine: connection.engine, host: connection).run(from: progress, skipping: [])
@@ -90,7 +90,7 @@ final class ExpiryWorkload {
   func checkAtTheEnd(_ connection: SQLConnection) throws(SQLError) {
     var left: [[String]] = []
     for _ in 0..<10 {
-      expire(connection, polls: 3)
+      Self.expire(connection, polls: 3)
       left = try connection.query("select id from permits where ends < now() order by 1")
       if left.count <= 1 { break }
       connection.sleep(.seconds(1))

@@ -27,6 +27,8 @@ final class SQLClients: ScriptedClient {
   private(set) lazy var workers = TableWorkers(self)
   /// Nil if all tables start in the database's group.
   private(set) lazy var groups: TableGroups? = world.traits.groupsTables ? TableGroups(self) : nil
+  /// Nil unless the focus is `clocks`. In other runs, the nodes never read a wall clock.
+  private(set) lazy var wallClocks: WallClocks? = focus == .clocks ? WallClocks(self) : nil
   private let log: TransferLog
   private(set) var isStopped = false
   private var hasSchema = false
@@ -56,6 +58,7 @@ final class SQLClients: ScriptedClient {
 
   func start() {
     watchConnections()
+    wallClocks?.start()
     if focus == .planned { workload.planned.requestChanges() } else { shards.start() }
     spawn(after: .milliseconds(900)) { [self] coroutine in
       // The second cluster must stay empty until it is linked.

@@ -290,7 +290,14 @@ extension SQLConnection: SessionHost {
   func requestSweep() { onSweepRequested?() }
 
   var now: Instant { machine.clock(clients.world.now) }
-  var wallTime: Int64 { 1_768_478_400_000_000 + Int64(now.nanoseconds / 1_000) }
+  var wallTime: Int64 { clients.wallClocks?.time(on: machine) ?? WallClocks.start + Int64(now.nanoseconds / 1_000) }
+
+  /// Without `WallClocks`, no check depends on the time, and the session's own clock is taken for that of the cluster.
+  var clusterTime: ClusterTime? {
+    if let clocks = clients.wallClocks { return clocks.clusterTime(on: machine) }
+    return ClusterTimeEstimate(agreed: ClockReading(microseconds: wallTime, readAt: now)).time(at: now)
+  }
+
   var interruption: Interruption? { isUsable ? nil : .terminated }
   func clearCancellation() {}
 }

@@ -57,12 +57,15 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case history
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
+  /// Rows that expire while the wall clock of one node is wrong. No seed chooses it.
+  case clocks
 
   /// About a fifth of the seeds are mixed.
   init(seed: UInt64) {
     let position = Int(seed % 97)
     let others: [Self] = [
       .mixed, .paths, .reclaims, .cached, .lists, .expiry, .handles, .neighbours, .history, .clientLeases, .planned,
+      .clocks,
     ]
     let choices = Self.allCases.filter { !others.contains($0) }
     let fourth: Self =
@@ -96,6 +99,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .neighbours: [NeighbourWorkload.table] + NeighbourWorkload.indexes
     case .history: [HistoryWorkload.table]
     case .expiry: ExpiryWorkload.tables
+    case .clocks: [ClockWorkload.table]
     case .fences: FencedTable.names
     case .clientLeases: LeaseWorkload.tables
     case .planned: PlannedChangeWorkload.tables
@@ -131,6 +135,8 @@ extension Traits {
     if focus == .neighbours {
       hasPlacement = options.placement ?? true
     }
+    // At cluster version 3, each node trusts its own clock.
+    if focus == .clocks { upgradedAt = .zero }
     if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }
     if focus == .history {
       framesMax = StoreLimits.framesMin

@@ -50,6 +50,7 @@ final class SQLWorkload {
   private lazy var lists = ListWorkload(clients, log: log.lists)
   private lazy var paths = PathWorkload(clients)
   private lazy var expiry = ExpiryWorkload(clients)
+  private lazy var clocks = ClockWorkload(clients)
   private lazy var handles = SystemColumnWorkload(clients)
   private lazy var neighbours = NeighbourWorkload(clients)
   private lazy var history = HistoryWorkload(clients)
@@ -101,6 +102,7 @@ final class SQLWorkload {
     if clients.focus == .lists { try lists.createSchema(connection) }
     if clients.focus == .paths { try paths.createSchema(connection) }
     if clients.focus == .expiry { try expiry.createSchema(connection) }
+    if clients.focus == .clocks { try connection.query(ClockWorkload.schema) }
     if clients.focus == .handles { try handles.createSchema(connection) }
     if clients.focus == .neighbours { try neighbours.createSchema(connection) }
     if clients.focus == .history { try connection.query(HistoryWorkload.schema) }
@@ -132,6 +134,7 @@ final class SQLWorkload {
     case .lists: try lists.act(connection)
     case .paths: try paths.act(connection)
     case .expiry: try expiry.act(connection)
+    case .clocks: try clocks.act(connection)
     case .handles: try handles.act(connection)
     case .neighbours: try neighbours.act(connection)
     case .history: try history.act(connection)
@@ -433,6 +436,7 @@ final class SQLWorkload {
     if clients.focus == .slots { try slots.checkAtTheEnd(connection) }
     if clients.focus == .cached { try cached.check(connection) }
     if clients.focus == .expiry { try expiry.checkAtTheEnd(connection) }
+    if clients.focus == .clocks { try clocks.checkAtTheEnd(connection) }
     if clients.focus == .lists { try lists.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses) }
     let cachedTables = clients.focus.usesCachedTable ? clients.focus.tables.count : 0
     let slotTables = clients.focus == .slots ? SlotWorkload.tables.count : 0
@@ -442,6 +446,7 @@ final class SQLWorkload {
     let triggerTables = clients.focus == .triggers ? TriggerWorkload.tables.count + 1 : 0
     let storageTables = try clients.focus == .storage ? StorageWorkload.storedTables(connection) : 0
     let expiryTables = clients.focus == .expiry ? ExpiryWorkload.storedTables : 0
+    let clockTables = clients.focus == .clocks ? ClockWorkload.storedTables : 0
     let singleTables = [.paths, .handles, .neighbours, .history].contains(clients.focus) ? 1 : 0
     let exclusionTables = clients.focus == .exclusion ? ExclusionWorkload.tables.count : 0
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
@@ -449,7 +454,7 @@ final class SQLWorkload {
       try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
       + LargeValueWorkload.storedTables + exclusionTables + plannedTables + triggerTables + partitionTables
       + log.finalConversions.count + slotTables + storageTables + singleTables + cachedTables + expiryTables
-      + connection.query("select from pg_index where not indisprimary").count
+      + clockTables + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
   }

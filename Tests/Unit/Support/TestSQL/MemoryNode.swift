@@ -196,6 +196,12 @@ final class MemoryHost: SessionHost {
   var isOnlyNode: Bool { node.isOnlyNode }
   /// 2026-01-15 12:00:00 UTC.
   var wallTime: Int64 = 1_768_478_400_000_000
+  /// How far `wallTime` is ahead of the cluster's time, in microseconds. Nil if that time is unknown.
+  var clockLead: Int64? = 0
+  var clusterTime: ClusterTime? {
+    guard let clockLead else { return nil }
+    return ClusterTimeEstimate(agreed: ClockReading(microseconds: wallTime - clockLead, readAt: now)).time(at: now)
+  }
   private var checksLeft: Int
 
   init(_ node: MemoryNode) { (self.node, checksLeft) = (node, node.checksMax) }
