@@ -428,8 +428,12 @@ class Calls(ClusterCase):
         table.put(1, {"ends": "2001-01-01T00:00:00Z"})
         watch = table.watch(snapshot=True)
         self.assertEqual(len(until_checkpoint(watch)[0]), 1)
+        # If a row were due, the job would wait for a minute.
+        table.put(1, {"ends": "9001-01-01T00:00:00Z"})
         self.client.set_expiry_column("expiring", "ends")
-        self.assertIsNone(next(event for event in watch if not isinstance(event, Checkpoint)).after)
+        table.put(1, {"ends": "2001-01-01T00:00:00Z"})
+        changes = (event for event in watch if not isinstance(event, Checkpoint))
+        self.assertEqual([next(changes).after is None for _ in range(3)], [False, False, True])
         watch.close()
 
     def test_a_watch_has_only_its_keys_also_after_it_resumes(self):

@@ -1,10 +1,17 @@
-/// A table in which the deletion of expired rows keeps failing.
+/// A table in which the deletion of expired rows keeps failing, or is paused.
 struct FailingExpiry: Decodable {
   var table: String
-  /// The SQLSTATE, or `paused` after a change of owners.
+  /// The SQLSTATE, `paused` after a change of owners, or `expiry_paused` for a table with that parameter.
   var code: String
 
   var finding: Finding {
+    guard code != "expiry_paused" else {
+      return Finding(
+        kind: .expiry, nodes: [],
+        cause: "The expiry of rows in table \(table) is paused, by a statement or by a restore.",
+        remedy: "Reset the table's parameter `expiry_paused` to resume it, or `expiry_column` to keep all rows.",
+        table: table)
+    }
     guard code != "paused" else {
       return Finding(
         kind: .expiry, nodes: [],

@@ -38,7 +38,7 @@ EXTENSION = {"shop.control": "default_version = 1", "shop--1.sql": "create view 
 VERSION_3_FEATURES = {
     "create view first_order as select id from orders where (id, tenant) = (select 0, 'clerk'::text)": "(table first_order) = 0",
     "create function first_lsn() returns pg_lsn return pg_lsn('0/1')": "first_lsn() = '0/1'",
-    "alter table sessions set (expiry_column = 'until')": "array(select id from sessions) = '{2}'",
+    "set local filestore.expiry_delay = 0; alter table sessions set (expiry_column = 'until')": "array(select id from sessions) = '{2}'",
     "alter table sessions add token uuid default uuidv7()": "(select uuid_extract_version(token) from sessions where id = 2) = 7",
     "alter table sessions add writer xid8 default '7'": "(select writer from sessions where id = 2) = '7'::xid8",
     "alter table sessions set (partition = 'hash')": "exists (select from sessions where id = 2)",

@@ -96,6 +96,7 @@ class Authors(test_expiry.Case):
         self.assertEqual(self.column("table deleters"), [])
         self.sql.execute("""
             create or replace trigger t before delete on bo.left_behind for each row execute function bo.note();
+            set local filestore.expiry_delay = 0;
             alter table bo.left_behind set (expiry_column = 'ends'); alter table calling reset (expiry_column)""")
         self.wait_for("bo.left_behind", [])
         self.cluster.wait(lambda: not any("paused" in cause for cause in self.warnings()), "no table is paused", 120, pause=0.3)

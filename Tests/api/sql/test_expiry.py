@@ -54,6 +54,12 @@ class Case(TransactionCase):
             (sql or self.sql).execute(f"create table if not exists probe {COLUMNS} {EXPIRING}; insert into probe values (1, now())")
             self.wait_for("probe", [], sql)
 
+    def warnings(self):
+        return [one["cause"] for one in self.client.call("GET", "/v1/warnings").json["warnings"] if one["kind"] == "expiry"]
+
+    def wait_for_warning(self, text):
+        self.cluster.wait(lambda: any(text in cause for cause in self.warnings()), f"a warning has: {text}", 120, pause=0.5)
+
     def fscluster(self, *arguments, cluster=None):
         done = subprocess.run(
             [FSCLUSTER, *map(str, arguments), "--directory", (cluster or self.cluster).path], capture_output=True, text=True, timeout=300)
@@ -149,6 +155,127 @@ class Definitions(Case):
         self.client.on("changed").row("PUT", 1, {"ends": "2001-01-01T00:00:00Z"})
         self.await_poll()
         self.assertEqual(rows("changed"), [1, 2, 3])
+
+
+class Guards(Case):
+    """What protects the rows from a mistake."""
+
+    def setUp(self):
+        self.sql = self.connect(node=2)
+        self.notices = []
+        self.sql.add_notice_handler(lambda notice: self.notices.append(notice.message_primary))
+
+    def run_for_notices(self, statement):
+        self.notices.clear()
+        self.sql.execute(statement)
+        return list(self.notices)
+
+    def create_events(self, table):
+        """Row k is k days and one hour old."""
+        self.sql.execute(f"""create table {table} (k int primary key, made timestamptz);
+                             insert into {table} select k, {PAST} - k * interval '1 day' from generate_series(1, 50) k""")
+
+    def count(self, table):
+        return self.column(f"select count(*) from {table}")[0]
+
+    def options(self, table):
+        return self.column(f"select reloptions from pg_class where relname = '{table}'")[0]
+
+    def test_a_wrong_column_is_announced_and_can_be_corrected_before_a_row_is_deleted(self):
+        self.assertEqual(self.run_for_notices(f"create table empty {COLUMNS} {EXPIRING}"), [])
+        self.create_events("events")
+        self.sql.execute("set filestore.expiry_delay = '1h'")
+        announced = self.run_for_notices("alter table events set (expiry_column = 'made')")
+        self.await_poll()
+        self.assertEqual(self.count("events"), 50)
+        self.assertEqual(announced, ['50 rows are due for expiry in table "events"; deletion begins 3600 s after the commit, '
+                                     "unless you run ALTER TABLE public.events SET (expiry_paused = true)"])
+        self.assertEqual(self.run_for_notices("alter table events set (expiry_interval = '60 days')"), ['no rows are due for expiry in table "events"'])
+        self.sql.execute("reset filestore.expiry_delay")
+        self.assertRegex(self.run_for_notices("alter table events set (expiry_interval = '50 days')")[0], "^1 row is due .* 60 s after the commit")
+        self.sql.execute("set filestore.expiry_delay = '2s'")
+        start = time.monotonic()
+        self.assertRegex(self.run_for_notices("alter table events set (expiry_interval = '720 hours')")[0], "^21 rows are due")
+        self.wait_for("events", list(range(1, 30)))
+        self.assertGreaterEqual(time.monotonic() - start, 2)
+        self.assertEqual(self.options("events"), ["expiry_column=made", "expiry_interval=30 days"])
+        self.sql.execute("alter table events reset (expiry_column)")
+        self.assertIsNone(self.options("events"))
+
+    def test_a_pause_covers_the_partitions_and_is_reported(self):
+        self.sql.execute(f"""
+            set filestore.expiry_delay = 0;
+            create table held {COLUMNS} partition by list (k) with (expiry_column = ends, expiry_paused);
+            create table held_own partition of held for values in (1) {EXPIRING}; create table held_rest partition of held default;
+            insert into held values (1, {PAST}), (2, {PAST})""")
+        self.wait_for_warning("The expiry of rows in table held is paused")
+        self.assertEqual(self.database.metrics("sql_expiry_paused_tables", "sql_expiry_failing_tables"), [1, 0])
+        self.await_poll()
+        self.assertEqual(self.count("held"), 2)
+        self.assertEqual(self.run_for_notices("alter table held reset (expiry_paused)"),
+                         ['2 rows are due for expiry in table "held"; deletion begins at the commit'])
+        self.wait_for("held", [])
+
+    @marks.full
+    def test_the_other_ways_to_make_rows_due_wait_too_also_after_a_failover(self):
+        for table in ("attached", "unseen"):
+            self.create_events(table)
+        self.sql.execute("""set filestore.expiry_delay = '1h'; delete from unseen;
+                            create table parent (k int, made timestamptz) partition by range (k) with (expiry_column = made)""")
+        for statement in ("create table selected with (expiry_column = made) as table attached", "alter table parent attach partition attached default"):
+            self.assertRegex(self.run_for_notices(statement)[0], "^50 rows are due .* 3600 s after the commit")
+        # The count cannot see a row that is inserted after the snapshot.
+        self.sql.execute("create index on unseen (made)")
+        self.sql.execute("begin isolation level repeatable read; table unseen")
+        self.connect().execute(f"insert into unseen values (1, {PAST})")
+        self.assertRegex(self.run_for_notices("alter table unseen set (expiry_column = made); commit")[0], "snapshot; .* 3600 s after the commit")
+        self.await_poll()
+        leader = self.cluster.leader()
+        self.fscluster("leader", "--to", f"n{leader % 3 + 1}")
+        self.await_poll()
+        self.assertEqual([self.count(table) for table in ("selected", "attached", "unseen")], [50, 50, 1])
+
+    def test_bad_values(self):
+        self.sql.execute(f"create table plain {COLUMNS}")
+        for code, parameters in (
+            ("22023", "expiry_interval = '1 day'"),
+            ("22023", "expiry_column = ends, expiry_interval = 30"),
+            ("22023", "expiry_column = ends, expiry_interval = '1 month'"),
+            ("22023", "expiry_column = ends, expiry_interval = '-1 day'"),
+            ("22023", "expiry_column = ends, expiry_interval = '40000 days'"),
+            ("22007", "expiry_column = ends, expiry_interval = 'soon'"),
+            ("22023", "expiry_column = ends, expiry_paused = 'perhaps'"),
+        ):
+            with self.subTest(parameters), self.assertRaises(psycopg.Error) as caught:
+                self.sql.execute(f"alter table plain set ({parameters})")
+            self.assertEqual(caught.exception.sqlstate, code, caught.exception)
+
+    def test_a_dump_keeps_the_interval_and_the_pause(self):
+        self.sql.execute(f"create table saved {COLUMNS} with (expiry_column = ends, expiry_interval = '1 day 12:00', expiry_paused = on)")
+        dump = postgres.run(self.cluster, "pg_dump", "-t", "saved", "filestore")
+        self.assertNotIn("expiry_paused", postgres.run(self.cluster, "pg_dump", "-t", "saved", "dbname=filestore options='-c filestore.dump_expiry=off'"))
+        self.sql.execute("drop table saved")
+        postgres.run(self.cluster, "psql", "-q", "-v", "ON_ERROR_STOP=1", "filestore", data=dump)
+        self.assertEqual(self.options("saved"), ["expiry_column=ends", "expiry_interval=36 hours", "expiry_paused=true"])
+        self.sql.execute("drop table saved")
+
+    @marks.full
+    def test_a_row_does_not_wait_for_many_rows_that_cannot_be_deleted(self):
+        def errors():
+            return self.database.metrics("sql_expiry_errors_total")[0] - earlier
+
+        protected = 150
+        earlier = self.database.metrics("sql_expiry_errors_total")[0]
+        self.addCleanup(self.sql.execute, "drop table crowded")
+        self.sql.execute(f"""
+            create table crowded {COLUMNS} {EXPIRING};
+            create function refuse() returns trigger language plpgsql as $$ begin perform pg_sleep(0.2); raise 'protected'; end $$;
+            create trigger refuse before delete on crowded for each row when (old.k > 0) execute function refuse();
+            insert into crowded select k, '2001-01-01' from generate_series(1, {protected}) k""")
+        self.cluster.wait(errors, "a deletion has failed", pause=0.2)
+        self.sql.execute("insert into crowded values (0, clock_timestamp() + interval '3 s')")
+        self.cluster.wait(lambda: self.count("crowded") == protected, "the other row has expired", 120, pause=0.2)
+        self.assertLess(errors(), protected * 2 / 3)
 
 
 class Deletions(Case):
@@ -379,12 +506,6 @@ class Deletions(Case):
         self.wait_for_warning("table with_scratch cannot be deleted: error 42501")
         self.sql.execute("drop table with_scratch cascade")
 
-    def warnings(self):
-        return [one["cause"] for one in self.client.call("GET", "/v1/warnings").json["warnings"] if one["kind"] == "expiry"]
-
-    def wait_for_warning(self, text):
-        self.cluster.wait(lambda: any(text in cause for cause in self.warnings()), f"a warning has: {text}", 120, pause=0.5)
-
     def test_rows_that_cannot_be_deleted_block_no_others_and_are_reported(self):
         self.sql.execute(f"""
             create table stuck {COLUMNS} {EXPIRING};
@@ -466,7 +587,7 @@ class Failures(Case):
 
 @marks.full
 class Copies(Case):
-    def test_dumps_templates_and_backups_keep_the_expiry(self):
+    def test_dumps_and_templates_keep_the_expiry_and_restores_pause_it(self):
         self.sql.execute("create database original")
         with postgres.connect(self.cluster, dbname="original") as sql:
             sql.execute(f"""
@@ -481,16 +602,24 @@ class Copies(Case):
         self.sql.execute("create database templated template original")
         backups = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="filestore-backup-")))
         self.fscluster("backup", "create", backups)
-        self.fscluster("restore", backups, "--database", "original", "--as", "restored")
+        self.assertIn("do not expire", self.fscluster("restore", backups, "--database", "original", "--as", "restored"))
         self.assertIn("do not expire", self.fscluster("restore", backups, "--database", "original", "--table", "plain", "--as", "copy"))
         other = Database(self.addCleanup).cluster
-        self.fscluster("restore", backups, cluster=other)
+        self.assertIn("do not expire", self.fscluster("restore", backups, cluster=other))
         for cluster, name in ((self.cluster, "loaded"), (self.cluster, "templated"), (self.cluster, "restored"), (other, "original")):
             with self.subTest(name):
                 sql = self.connect(cluster, dbname=name)
                 self.assertEqual([self.indexes(table, sql) for table in ("plain", "own", "leaf")], [["plain_ends_expiry_idx"], ["by_end"], ["leaf_ends_expiry_idx"]])
-                for table in ("plain", "own", "tree"):
+                tables = ("plain", "own", "tree")
+                for table in tables:
                     sql.execute(f"insert into {table} values (2, {PAST})")
+                if name in ("restored", "original"):
+                    self.await_poll(sql)
+                    sql.execute("set filestore.expiry_delay = 0")
+                    for table in tables:
+                        self.assertEqual(self.column(f"select k from {table} order by k", sql), [1, 2])
+                        sql.execute(f"alter table {table} reset (expiry_paused)")
+                for table in tables:
                     self.wait_for(table, [1], sql)
         sql = self.connect(dbname="original")
         sql.execute(f"insert into copy values (2, {PAST})")

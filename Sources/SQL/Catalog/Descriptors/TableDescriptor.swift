@@ -34,12 +34,13 @@ package struct TableDescriptor: Codable, Sendable {
     var materialized: MaterializedQuery?
     var ofType: OID?
     var expiryColumn: UInt16?
-    var isExpiryPaused: Bool?
+    var isExpiryRevoked: Bool?
+    var expiryOptions: ExpiryOptions?
     var temporaryGrants: AccessList?
 
     private enum CodingKeys: CodingKey {
       case partitionKey, partitionOf, parents, children, publications, typedStorage, sharding
-      case temporaryGrants, expiryColumn, isExpiryPaused
+      case temporaryGrants, expiryColumn, isExpiryRevoked, expiryOptions
       case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
@@ -163,11 +164,15 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.expiryColumn }
     set { fields.value.expiryColumn = newValue }
   }
+  package var expiryOptions: ExpiryOptions {
+    get { fields.value.expiryOptions ?? ExpiryOptions() }
+    set { fields.value.expiryOptions = newValue == ExpiryOptions() ? nil : newValue }
+  }
   /// Whether the table has lost its `expiryColumn` through a change of owners, and nobody has set or reset that since. It is
   /// recorded from cluster version 4.
-  package var isExpiryPaused: Bool {
-    get { fields.value.isExpiryPaused == true }
-    set { fields.value.isExpiryPaused = newValue ? true : nil }
+  package var isExpiryRevoked: Bool {
+    get { fields.value.isExpiryRevoked == true }
+    set { fields.value.isExpiryRevoked = newValue ? true : nil }
   }
   /// Set for a materialized view.
   package var materialized: MaterializedQuery? {
@@ -308,6 +313,7 @@ package struct TableDescriptor: Codable, Sendable {
     { return false }
     if let key = partitionKey, key.columns.isEmpty || !key.usedColumns.allSatisfy(ids.contains) { return false }
     if let expiryColumn, !ids.contains(expiryColumn) { return false }
+    guard expiryOptions.isValid else { return false }
     guard publications.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     guard triggers.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)

@@ -11,6 +11,23 @@ extension TableDescriptor {
   /// Returns an index whose first entries are those of the rows with the earliest times in a column.
   package func expiryIndex(on column: UInt16) -> IndexDescriptor? { indexes.first { $0.isInOrder(of: column) } }
 
+  /// Returns the id that this table has for the expiry column of `source`, which is the table itself or one above it.
+  func column(matchingExpiryColumnOf source: TableDescriptor) -> UInt16? {
+    guard let name = source.expiryColumn.map({ source.column($0).name }) else { return nil }
+    return columns.first { $0.name == name }?.id
+  }
+
+  /// The items of `pg_class.reloptions`. An interval that has lost its column is left out, because no statement could set it.
+  package var expiryParameters: [String] {
+    var items: [String] = []
+    if let expiryColumn {
+      items.append("\(Self.expiryParameter)=\(column(expiryColumn).name)")
+      if let interval = expiryOptions.intervalText { items.append("\(ExpiryOptions.intervalParameter)=\(interval)") }
+    }
+    if expiryOptions.isPaused { items.append("\(ExpiryOptions.pauseParameter)=true") }
+    return items
+  }
+
   /// Throws 42804 unless the expiry column, if there is one, has the type `timestamptz`.
   package func checkExpiryColumn() throws {
     guard let column = expiryColumn.map(column), column.type.isDomain || column.type != .timestamptz else { return }

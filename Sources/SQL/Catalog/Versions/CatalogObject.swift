@@ -131,7 +131,7 @@ final class CatalogObject: Sendable {
       if table.partitionOf != nil, table.isHashed { groups.append(.hashedPartitions) }
       if table.conversion != nil { groups.append(.convertedTables) }
       if !table.rowSecurity.isUnused { groups.append(.securedTables) }
-      if table.expiryColumn != nil || table.isExpiryPaused { groups.append(.tablesWithExpiry) }
+      if table.expiryColumn != nil || table.isExpiryRevoked { groups.append(.tablesWithExpiry) }
     default: break
     }
     return groups

@@ -5,12 +5,35 @@ extension StoredCatalog {
   package func expiryColumns(of table: TableDescriptor) -> [UInt16] {
     var ids: [UInt16] = []
     for source in [table] + ancestors(of: table) {
-      guard let name = source.expiryColumn.map({ source.column($0).name }),
-        let id = table.columns.first(where: { $0.name == name })?.id, !ids.contains(id)
-      else { continue }
+      guard let id = table.column(matchingExpiryColumnOf: source), !ids.contains(id) else { continue }
       ids.append(id)
     }
     return ids
+  }
+
+  /// Returns the table that has paused the expiry of a table's rows: the table itself, or one above it.
+  package func tablePausingExpiry(of table: TableDescriptor) -> TableDescriptor? {
+    ([table] + ancestors(of: table)).first { $0.expiryOptions.isPaused }
+  }
+
+  /// Returns a rule for each of the table's `expiryColumns`, or none while its expiry is paused. If several levels of a partitioned
+  /// table name one column, the shortest interval counts.
+  package func expiryRules(of table: TableDescriptor) -> [ExpiryRule] {
+    guard tablePausingExpiry(of: table) == nil else { return [] }
+    let levels = [table] + ancestors(of: table)
+    let wait = levels.compactMap { $0.expiryOptions.wait }.max { $0.announcedAt < $1.announcedAt }
+    var rules: [ExpiryRule] = []
+    for source in levels {
+      guard let column = table.column(matchingExpiryColumnOf: source) else { continue }
+      let seconds = source.expiryOptions.intervalSeconds ?? 0
+      if let position = rules.firstIndex(where: { $0.column == column }) {
+        let shortest = min(rules[position].intervalSeconds, seconds)
+        rules[position].intervalSeconds = shortest
+      } else {
+        rules.append(ExpiryRule(column: column, intervalSeconds: seconds, wait: wait))
+      }
+    }
+    return rules
   }
 
   /// The tables whose stored rows expire, each once. None of them is partitioned.

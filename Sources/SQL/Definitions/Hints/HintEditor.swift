@@ -27,7 +27,8 @@ struct HintEditor {
     guard isNew else { return tag }
     try editor.refresh()
     try HintEditor(creator).store(changes, of: Syntax.Object(kind: .table, name: qualified))
-    try TableOptions.apply(changes, toNew: qualified, editor)
+    let isEmpty = if case .createTableAs = creation { false } else { true }
+    try TableOptions.apply(changes, toNew: qualified, isEmpty: isEmpty, editor)
     return tag
   }
 

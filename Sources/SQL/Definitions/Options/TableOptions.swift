@@ -8,8 +8,14 @@ protocol TableOptionEditor {
   static func owns(parameter name: String) -> Bool
   /// Applies the SET and RESET clauses of a statement, if they mention the editor's parameters. The table is locked exclusively then.
   func alter(_ name: Syntax.Name, _ changes: [Syntax.HintChange]) throws
+  /// Like `alter`, for a table that the statement has created without rows.
+  func define(empty name: Syntax.Name, _ changes: [Syntax.HintChange]) throws
   /// Resets the parameter that names a column of this table, because a cascade drops that column.
   func columnIsDropped(from oid: OID) throws
+}
+
+extension TableOptionEditor {
+  func define(empty name: Syntax.Name, _ changes: [Syntax.HintChange]) throws { try alter(name, changes) }
 }
 
 /// All storage parameters of a table that have an effect.
@@ -29,8 +35,13 @@ enum TableOptions {
   }
 
   /// Like `apply`, for a table that has just been created. That table already has its sharding.
-  static func apply(_ changes: [Syntax.HintChange], toNew name: Syntax.Name, _ editor: SchemaEditor) throws {
-    for type in editors where type != ShardingEditor.self { try type.init(editor).alter(name, changes) }
+  static func apply(_ changes: [Syntax.HintChange], toNew name: Syntax.Name, isEmpty: Bool, _ editor: SchemaEditor)
+    throws
+  {
+    for type in editors where type != ShardingEditor.self {
+      let options = type.init(editor)
+      try isEmpty ? options.define(empty: name, changes) : options.alter(name, changes)
+    }
   }
 
   static func reset(_ parameter: String, of oid: OID, _ editor: SchemaEditor) throws {

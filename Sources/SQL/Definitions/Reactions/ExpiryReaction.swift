@@ -5,6 +5,7 @@ import FSSQLTypes
 /// Gives each table the indexes through which its expired rows are found, and pauses expiry when an owner changes (Docs/Decisions/0220).
 ///
 /// Many statements can take such an index away or make a table need one: DROP INDEX, DROP COLUMN, ATTACH PARTITION and others.
+/// ATTACH PARTITION can also make rows due.
 struct ExpiryReaction: CatalogReaction {
   let editor: SchemaEditor
   private var catalog: CatalogSnapshot { editor.names.catalog }
@@ -26,6 +27,13 @@ struct ExpiryReaction: CatalogReaction {
       editor.notices.add(warning, SQLState("01000"), severity: .warning)
     }
     for table in change.tables { try reconcileIndexes(of: table.oid, formerly: table.old) }
+    for table in change.tables {
+      // A change that is seen for the second time has its wait already.
+      guard let old = table.old, let new = table.new, old.partitionOf == nil, new.partitionOf != nil,
+        old.expiryOptions.wait == new.expiryOptions.wait
+      else { continue }
+      try ExpiryAnnouncer(editor).announceAttachment(of: table.oid)
+    }
   }
 
   // MARK: - Owners
@@ -50,7 +58,7 @@ struct ExpiryReaction: CatalogReaction {
       editor.statement.charge(work: 64 * reached.count)
       let ancestors: [OID] = catalog.stored.ancestors(of: table).map { $0.oid }
       guard raised.contains(where: { reached.contains($0.oid) || ancestors.contains($0.oid) }) else { continue }
-      try ExpiryEditor(editor).setColumn(nil, of: table.oid, isPaused: editor.node.isFinalized(at: .fourth))
+      try ExpiryEditor(editor).revokeColumn(of: table.oid)
       try editor.refresh()
       let column = table.expiryColumn.map { Quoting.identifier(table.column($0).name) } ?? ""
       warnings.append(

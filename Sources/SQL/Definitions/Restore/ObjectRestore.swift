@@ -227,8 +227,10 @@ struct ObjectRestore {
         "restoring into a database with another LC_CTYPE", hint: "Restore the whole database under another name.")
     }
     let names = Dictionary(try storage(of: backup, record).map { (Name($0.source), $0.name) }) { first, _ in first }
-    return try RestoredDefinitions(
-      backup, into: .init(name: call.target, catalog: catalog, roles: roles, storage: names, allocate: allocate))
+    let destination = RestoredDefinitions.Destination(
+      name: call.target, catalog: catalog, roles: roles, canPauseExpiry: try session.node.isFinalized(at: .fourth),
+      storage: names, allocate: allocate)
+    return try RestoredDefinitions(backup, into: destination)
   }
 
   private func publish(_ call: RestoreCall, _ prepared: Record) throws -> RestoreCall.Response {

@@ -19,6 +19,8 @@ final class RestoredDefinitions {
     /// Empty for a new database.
     var catalog: CatalogSnapshot
     var roles: RestoredRoles
+    /// False at cluster version 3.
+    var canPauseExpiry: Bool
     /// The new names of the stored tables. Never iterated.
     var storage: [Name: String]
     /// Returns the first of the OIDs that replace a range.
@@ -62,7 +64,7 @@ final class RestoredDefinitions {
     let complete = try omittingIncomplete(objects + dependencies)
     let lacksOwner = complete.contains { !destination.roles.exists($0.owner) }
     for object in complete {
-      try add(lacksOwner ? withoutExpiry(object) : object, isSelected: !unselected.contains(object.oid))
+      try add(stoppingExpiry(of: object, lacksOwner: lacksOwner), isSelected: !unselected.contains(object.oid))
     }
     for (child, parent) in backup.cutInheritance {
       warnings.append(
@@ -73,13 +75,20 @@ final class RestoredDefinitions {
     }
   }
 
+  /// A restore is often made in order to get back rows that have expired since, so it deletes none.
+  ///
   /// A superuser takes the place of a missing owner. Expiry would run that role's code with the superuser's rights, before anybody
-  /// has reviewed it. Triggers and foreign keys can lead there from any table.
-  private func withoutExpiry(_ object: any RestorableObject) -> any RestorableObject {
+  /// has reviewed it. Triggers and foreign keys can lead there from any table. So all tables then lose their expiry columns.
+  private func stoppingExpiry(of object: any RestorableObject, lacksOwner: Bool) -> any RestorableObject {
     guard var table = object as? TableDescriptor, table.expiryColumn != nil else { return object }
-    table.expiryColumn = nil
-    let name = backup.describe(object)
-    warnings.append("the rows of \(name) do not expire until you set its expiry_column, because an owner is missing")
+    let start = "the rows of \(backup.describe(object)) do not expire until you"
+    if destination.canPauseExpiry, !lacksOwner {
+      table.expiryOptions.isPaused = true
+      warnings.append("\(start) reset its expiry_paused")
+    } else {
+      table.expiryColumn = nil
+      warnings.append("\(start) set its expiry_column" + (lacksOwner ? ", because an owner is missing" : ""))
+    }
     return table
   }
 
@@ -356,11 +365,6 @@ final class RestoredDefinitions {
     }
     if !source.publications.isEmpty { warnings.append("\(backup.describe(source)) was not added to its publications") }
     var table = source
-    // A copy is often made in order to look at rows that have been deleted since.
-    if isCopy, table.expiryColumn.take() != nil {
-      warnings.append(
-        "the rows of the copy of \(backup.describe(source)) do not expire until you set its expiry_column")
-    }
     table.publications = []
     table.referencedBy.removeAll { created[$0] == nil }
     table.foreignKeys.removeAll { created[$0.parent] == nil }

@@ -8,12 +8,13 @@ import FSSQLSyntax
 import FSSQLTypes
 import FSTables
 
-/// Runs the equivalent of `DELETE FROM table WHERE key = ANY (keys) AND column <= time`. SQL cannot name the rows of a table without a
+/// Runs the equivalent of `DELETE FROM table WHERE key = ANY (keys) AND column + interval <= time`. SQL cannot name the rows of a table without a
 /// primary key, so this has stored keys and no plan.
 struct ExpiredRows {
   private let table: TableDescriptor
   private let position: Int
-  private let time: Int64
+  /// In microseconds since 2000.
+  private let lastDueValue: Int64
   private let statement: StatementContext
   private let transaction: SQLTransaction
   private let rows: RowTableWriter
@@ -23,21 +24,21 @@ struct ExpiredRows {
   /// The work that is counted for each column of a row (`WorkCounter`).
   private static let columnWork = 8
 
-  /// The table's descriptor must be locked. `time` is in microseconds since 2000.
+  /// The table's descriptor must be locked.
   init(
-    of table: TableDescriptor, column: UInt16, dueAt time: Int64, in transaction: SQLTransaction,
+    of table: TableDescriptor, by rule: ExpiryRule, dueAt time: ClusterTime, in transaction: SQLTransaction,
     _ statement: StatementContext, _ access: SessionAccess
   ) throws {
     let rows = try RowTableWriter(table, statement)
     let binder = Binder(statement, names: statement.cachedNames)
     let triggerRules = try binder.triggers(of: table, for: [.delete])
     self.table = table
-    self.time = time
+    lastDueValue = rule.lastDueValue(at: time.microseconds)
     self.statement = statement
     self.transaction = transaction
     self.rows = rows
     self.triggerRules = triggerRules
-    position = table.position(ofColumn: column)
+    position = table.position(ofColumn: rule.column)
     restrictions = RowRestrictions(access, statement)
   }
 
@@ -94,6 +95,6 @@ struct ExpiredRows {
     #if PLANTED_BUGS
       if PlantedBug.expiryNotRechecked.isPlanted { return true }
     #endif
-    return !value.isNull && value.int <= time
+    return !value.isNull && value.int <= lastDueValue
   }
 }

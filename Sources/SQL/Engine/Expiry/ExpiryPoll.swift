@@ -14,6 +14,14 @@ package struct ExpiryPoll {
     package var due: [ExpiryTarget] = []
     /// The time of the reads that have succeeded.
     package var workTime = Nanoseconds.zero
+
+    fileprivate mutating func report(
+      _ table: TableDescriptor, named name: String, in database: DatabaseDescriptor, as stop: ExpiryProgress.Stop
+    ) {
+      // No column has the id 0.
+      let target = ExpiryTarget(database: database, table: table.oid, column: 0)
+      progress[target] = ExpiryProgress(stoppedTable: name, stop)
+    }
   }
 
   private let session: SessionState
@@ -28,9 +36,14 @@ package struct ExpiryPoll {
     session = SessionState(engine: engine, host: host, authority: .system)
   }
 
-  /// Continues from the `known` progress, and skips the `busy` targets. Throws if the list of databases cannot be read.
+  /// Continues from the `known` progress, and skips the `busy` targets. Nothing is due while the cluster's time is unknown.
+  /// Throws if the list of databases cannot be read.
   package func run(from known: [ExpiryTarget: ExpiryProgress], skipping busy: Set<ExpiryTarget>) throws -> Result {
     var result = Result()
+    guard let time = node.host.clusterTime else {
+      result.progress = known.filter { !busy.contains($0.key) }
+      return result
+    }
     let databases = try limited(to: Self.catalogTime) { () -> [DatabaseDescriptor] in
       if ExpiryRegistry(node) == nil { try node.perform(.refreshDirectory) }
       return try node.isStandby ? [] : ExpiryRegistry(node)?.databases() ?? []
@@ -47,25 +60,32 @@ package struct ExpiryPoll {
         continue
       }
       result.workTime = result.workTime + (node.host.now - start)
-      for table in catalog.tablesWithExpiry where table.isExpiryPaused {
-        // No column has the id 0.
-        let target = ExpiryTarget(database: database, table: table.oid, column: 0)
-        let name = RelationName(table.name, schema: catalog.schemaName(table.schema) ?? "", in: database).text
-        result.progress[target] = ExpiryProgress(pausedTable: name)
+      for table in catalog.tablesWithExpiry where table.isExpiryRevoked {
+        result.report(table, named: name(of: table, in: catalog, database), in: database, as: .revoked)
       }
-      for table in catalog.expiringLeaves {
-        let name = RelationName(table.name, schema: catalog.schemaName(table.schema) ?? "", in: database).text
+      for table in catalog.expiringLeaves where !catalog.expiryColumns(of: table).isEmpty {
+        if let paused = catalog.tablePausingExpiry(of: table) {
+          let stop: ExpiryProgress.Stop = paused.isExpiryRevoked ? .revoked : .paused
+          result.report(paused, named: name(of: paused, in: catalog, database), in: database, as: stop)
+          continue
+        }
+        let name = self.name(of: table, in: catalog, database)
         let role = deletingRole(of: table, in: catalog, &policy)
-        for column in catalog.expiryColumns(of: table) {
-          let target = ExpiryTarget(database: database, table: table.oid, column: column)
-          guard !busy.contains(target), let index = table.expiryIndex(on: column), let storage = index.storage else {
-            continue
+        for rule in catalog.expiryRules(of: table) {
+          let target = ExpiryTarget(database: database, table: table.oid, column: rule.column)
+          guard !busy.contains(target), let index = table.expiryIndex(on: rule.column), let storage = index.storage
+          else { continue }
+          var progress = ExpiryProgress(name: name, role: role, rule: rule, indexStorage: storage)
+          if let earlier = known[target], earlier.rule == rule, earlier.indexStorage == storage {
+            progress = earlier
+          } else if let wait = rule.wait, wait.isRecent(at: time.microseconds) {
+            progress.begin(wait, at: node.host.now)
           }
-          var progress = ExpiryProgress(name: name, role: role, indexStorage: storage)
-          if let earlier = known[target], earlier.indexStorage == storage { progress = earlier }
           progress.name = name
           progress.role = role
-          if progress.wake(at: node.host.now), isDue(table, index, &progress, time: &result.workTime) {
+          if progress.wake(at: node.host.now),
+            isDue(table, index, through: rule.lastDueValue(at: time.microseconds), &progress, time: &result.workTime)
+          {
             result.due.append(target)
           }
           result.progress[target] = progress
@@ -73,6 +93,10 @@ package struct ExpiryPoll {
       }
     }
     return result
+  }
+
+  private func name(of table: TableDescriptor, in catalog: StoredCatalog, _ database: DatabaseDescriptor) -> String {
+    RelationName(table.name, schema: catalog.schemaName(table.schema) ?? "", in: database).text
   }
 
   private func limited<Value>(to time: Nanoseconds, _ body: () throws -> Value) rethrows -> Value {
@@ -103,11 +127,12 @@ package struct ExpiryPoll {
   }
 
   private func isDue(
-    _ table: TableDescriptor, _ index: IndexDescriptor, _ progress: inout ExpiryProgress, time: inout Nanoseconds
+    _ table: TableDescriptor, _ index: IndexDescriptor, through value: Int64, _ progress: inout ExpiryProgress,
+    time: inout Nanoseconds
   ) -> Bool {
     let start = node.host.now
     do {
-      let isDue = try limited(to: Self.readTime) { try hasUnreadEntry(in: index, of: table, progress) }
+      let isDue = try limited(to: Self.readTime) { try hasUnreadEntry(in: index, of: table, through: value, progress) }
       time = time + (node.host.now - start)
       // Until garbage collection, the first read of a pass crosses the versions of the deleted entries.
       if progress.isAtStart { progress.noteWaste(node.host.now - start) }
@@ -119,23 +144,16 @@ package struct ExpiryPoll {
     }
   }
 
-  private func hasUnreadEntry(in index: IndexDescriptor, of table: TableDescriptor, _ progress: ExpiryProgress) throws
+  private func hasUnreadEntry(
+    in index: IndexDescriptor, of table: TableDescriptor, through value: Int64, _ progress: ExpiryProgress
+  ) throws
     -> Bool
   {
     if table.storedTable(of: index, in: node.directory) == nil { try node.perform(.refreshDirectory) }
     guard let stored = table.storedTable(of: index, in: node.directory),
-      let range = progress.unread(of: KeyRange(of: TableLayout(table, index: index, in: stored), dueAt: node.clockTime))
+      let range = progress.unread(of: KeyRange(of: TableLayout(table, index: index, in: stored), through: value))
     else { return false }
     let page = try node.autonomously { try $0.execute([.scan(range, limit: 1, .never)])[0].page }
     return !page.rows.isEmpty || page.rest != nil
-  }
-}
-
-extension KeyRange {
-  /// Creates the range of the entries of an expiry index whose time is not after `time`, in microseconds since 2000.
-  init(of index: TableLayout, dueAt time: Int64) {
-    guard var upper = index.keyPrefix([.int(time)]) else { preconditionFailure("a timestamp fits in a key") }
-    index.moveToEnd(ofPrefix: &upper)
-    self.init(lower: index.wholeRange.lower, upper: upper)
   }
 }

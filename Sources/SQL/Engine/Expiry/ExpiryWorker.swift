@@ -30,10 +30,12 @@ package final class ExpiryWorker {
     var keys: [[UInt8]]
     /// The key after those entries.
     var end: [UInt8]
+    /// The key after all due entries.
+    var endOfDue: [UInt8]
     var isLast: Bool
   }
 
-  /// The table no longer is as the poll has found it.
+  /// The table or the cluster's time no longer is as the poll has found it.
   private struct TargetChanged: Error {}
 
   private let session: SessionState
@@ -57,6 +59,7 @@ package final class ExpiryWorker {
 
   package func run() -> Result {
     let deadline = now + Self.turnTime
+    result.progress.beginTurn()
     do {
       try session.authority.borrow(result.progress.role) {
         repeat { result.hasMore = try session.memory.payingForTransients(step) } while result.hasMore && now < deadline
@@ -84,10 +87,10 @@ package final class ExpiryWorker {
     do {
       let count = try session.inOwnTransaction(on: target.database) { () -> Int in
         attempted = nil
-        let (table, index) = try lockTable()
-        let time = session.node.clockTime
-        attempted = try readBatch(of: table, index, dueAt: time)
-        return try delete(attempted?.keys ?? [], from: table, dueAt: time)
+        let (table, index, rule) = try lockTable()
+        guard let time = session.node.host.clusterTime else { throw TargetChanged() }
+        attempted = try readBatch(of: table, index, by: rule, dueAt: time)
+        return try delete(attempted?.keys ?? [], from: table, by: rule, dueAt: time)
       }
       result.deletedRows += UInt64(count)
       result.progress.noteCommit(after: now - start)
@@ -106,19 +109,26 @@ package final class ExpiryWorker {
         result.progress.noteFailure(cause, at: now)
       }
     }
-    if let attempted { result.progress.advance(to: attempted.end) }
+    if let attempted {
+      result.progress.noteBacklog(until: attempted.endOfDue)
+      result.progress.advance(to: attempted.end)
+    }
     guard attempted?.isLast != false else { return true }
+    guard !result.progress.isReadingAhead else {
+      result.progress.returnToPass()
+      return true
+    }
     result.progress.noteCaughtUp(at: now)
     return false
   }
 
   /// Throws 42501 if no owner can delete the rows, and 55P03 during a schema change.
-  private func lockTable() throws -> (TableDescriptor, IndexDescriptor) {
+  private func lockTable() throws -> (TableDescriptor, IndexDescriptor, ExpiryRule) {
     let transaction = session.transaction
     guard !session.node.isStandby, transaction.stored.table(target.table) != nil else { throw TargetChanged() }
     try transaction.lockDescriptors([target.table])
     guard let table = transaction.stored.table(target.table),
-      transaction.stored.expiryColumns(of: table).contains(target.column),
+      let rule = result.progress.rule, transaction.stored.expiryRules(of: table).contains(rule),
       let index = table.expiryIndex(on: target.column), index.storage == result.progress.indexStorage
     else { throw TargetChanged() }
     let access = session.access
@@ -128,29 +138,34 @@ package final class ExpiryWorker {
     }
     guard acting.owner == result.progress.role else { throw TargetChanged() }
     try access.authorize([Requirement(object: access.securable(.table(acting)), privileges: .delete)])
-    return (table, index)
+    return (table, index, rule)
   }
 
-  private func readBatch(of table: TableDescriptor, _ index: IndexDescriptor, dueAt time: Int64) throws -> Batch? {
+  private func readBatch(
+    of table: TableDescriptor, _ index: IndexDescriptor, by rule: ExpiryRule, dueAt time: ClusterTime
+  ) throws -> Batch? {
     let transaction = session.transaction
     let entries = try transaction.layout(of: table, index: index)
-    guard let range = result.progress.unread(of: KeyRange(of: entries, dueAt: time)) else { return nil }
+    let due = KeyRange(of: entries, through: rule.lastDueValue(at: time.microseconds))
+    guard let range = result.progress.unread(of: due) else { return nil }
     let page = try transaction.storage.execute([.scan(range, limit: result.progress.batchRows, .never)])[0].page
     let rows = try transaction.layout(of: table)
     return Batch(
       keys: try page.rows.map { try rows.rowKey(in: $0.row) }, end: page.rest?.lower ?? range.upper,
-      isLast: page.rest == nil)
+      endOfDue: due.upper, isLast: page.rest == nil)
   }
 
   /// Returns the number of deleted rows. Throws 55P03 if one of them is locked.
-  private func delete(_ keys: [[UInt8]], from table: TableDescriptor, dueAt time: Int64) throws -> Int {
+  private func delete(_ keys: [[UInt8]], from table: TableDescriptor, by rule: ExpiryRule, dueAt time: ClusterTime)
+    throws -> Int
+  {
     guard !keys.isEmpty else { return 0 }
     _ = try session.transaction.storage.lock(keys, SessionLock(.update, waits: false))
     // Triggers and policies see everything that was committed before the locks.
     try session.transaction.renewSnapshot()
     try session.transaction.confirmCatalog()
     return try ExpiredRows(
-      of: table, column: target.column, dueAt: time, in: session.transaction, session.statement, session.access
+      of: table, by: rule, dueAt: time, in: session.transaction, session.statement, session.access
     ).delete(keys)
   }
 }

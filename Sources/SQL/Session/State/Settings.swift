@@ -164,6 +164,7 @@ package final class Settings {
     Definition("filestore.disabled_rules", "") { $0 },
     Definition("filestore.dump_expiry", "on", boolean),
     Definition("filestore.dump_sharding", "off", boolean),
+    Definition("filestore.expiry_delay", "1min", duration),
     Definition(PostgresVersion.parameterName, "15") { PostgresVersion(setting: $0).map { String($0.rawValue) } },
     Definition(ShardBy.limitName, String(ShardBy.defaultLimit), groupCount),
     Definition(ShardBy.parameterName, ShardBy.database.rawValue) { ShardBy(rawValue: $0.asciiLowercased)?.rawValue },
@@ -482,6 +483,11 @@ package final class Settings {
   /// Whether `pg_class.reloptions` has the options for sharding.
   package var dumpsExpiry: Bool { values["filestore.dump_expiry"] != "off" }
   package var dumpsSharding: Bool { values["filestore.dump_sharding"] == "on" }
+
+  /// The value of `filestore.expiry_delay`.
+  package var expiryDelayMilliseconds: Int64 {
+    Int64((try? get("filestore.expiry_delay").value).flatMap(Self.milliseconds) ?? 0)
+  }
 
   /// The value of `filestore.max_groups`.
   package var groupsMax: Int { values[ShardBy.limitName].flatMap { Int($0) } ?? ShardBy.defaultLimit }

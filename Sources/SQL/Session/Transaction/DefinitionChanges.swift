@@ -50,7 +50,9 @@ package final class DefinitionChanges {
 
   /// Must be called for each descriptor that is written to a database's catalog.
   package func noteExpiry(of table: TableDescriptor, in database: DatabaseDescriptor) {
-    guard table.expiryColumn != nil || table.isExpiryPaused, !databasesWithExpiry.contains(database.oid) else { return }
+    guard table.expiryColumn != nil || table.isExpiryRevoked, !databasesWithExpiry.contains(database.oid) else {
+      return
+    }
     databasesWithExpiry.append(database.oid)
   }
 }

@@ -86,6 +86,7 @@ struct ParameterListing {
     "filestore.disabled_rules": "The rules that the optimizer must not use, or all.",
     "filestore.dump_expiry": "Whether pg_dump sees the expiry columns of tables, which PostgreSQL would reject.",
     "filestore.dump_sharding": "Whether pg_dump sees the options for sharding, which PostgreSQL would reject.",
+    "filestore.expiry_delay": "How long expiry waits if rows are due already when it is turned on or changed.",
     "filestore.max_groups":
       "The number of colocation groups in a database from which new schemas and bounds share one.",
     "filestore.postgres_version": "The version of PostgreSQL that the session reports, and whose system tables it has.",

@@ -29,8 +29,7 @@ extension Relation {
     case .table(let table):
       isUnlogged = table.hints?[.persistence] != nil
       let sharding: [String] = withSharding ? ShardingListing.parameters(of: table.sharding) : []
-      let expiryColumn = withExpiry ? table.expiryColumn : nil
-      let expiry: [String] = expiryColumn.map { ["expiry_column=" + table.column($0).name] } ?? []
+      let expiry: [String] = withExpiry ? table.expiryParameters : []
       let texts: [String] = (table.hints?.texts ?? []) + expiry + sharding
       if !texts.isEmpty { row["reloptions"] = StorageHints.options(texts) }
       if let letter = table.hints?[.replicaIdentity] { row["relreplident"] = .text(letter) }

@@ -136,7 +136,11 @@ final class ExpiryScheduler {
 
   /// The member `failing_expiry` of `GET /v1/diagnostics`, as JSON objects.
   var failures: [[UInt8]] {
-    failing.sorted { $0 < $1 }.prefix(Self.reportedTablesMax).map { table, code in
+    // A restore can pause many tables, which must not hide those that fail.
+    let paused = ExpiryProgress.Stop.paused.rawValue
+    let sorted = failing.sorted { $0 < $1 }
+    let ordered = sorted.filter { $0.code != paused } + sorted.filter { $0.code == paused }
+    return ordered.prefix(Self.reportedTablesMax).map { table, code in
       var json = JSONObjectWriter()
       json.add("table", table)
       json.add("code", code)
@@ -147,7 +151,10 @@ final class ExpiryScheduler {
   func addMetrics(to page: inout Exposition) {
     page.counter("sql_expired_rows_total", "Expired rows that this node has deleted.", deletedRows)
     page.counter("sql_expiry_errors_total", "Errors that have kept expired rows from being deleted.", errors)
+    let paused = failing.count { $0.code == ExpiryProgress.Stop.paused.rawValue }
     page.gauge(
-      "sql_expiry_failing_tables", "Tables in which the deletion of expired rows keeps failing.", UInt64(failing.count))
+      "sql_expiry_failing_tables", "Tables in which the deletion of expired rows keeps failing.",
+      UInt64(failing.count - paused))
+    page.gauge("sql_expiry_paused_tables", "Tables with the parameter expiry_paused.", UInt64(paused))
   }
 }

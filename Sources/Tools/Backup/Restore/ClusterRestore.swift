@@ -119,13 +119,15 @@ struct ClusterRestore {
     let others = tables.map(\.name).filter {
       SQLMetadata.includes(Name($0)) && $0 != SQLMetadata.policyName && $0 != KeyValueTable.catalogName
     }
+    var expiry = RestoredExpiry(canPause: try cluster.clusterVersion() >= .fourth)
     for name in others + [KeyValueTable.catalogName] {
-      let rows = name == ClientLeaseTable.name ? Self.markingClaims(in: metadata[name]) : metadata[name]
+      let rows =
+        name == ClientLeaseTable.name ? Self.markingClaims(in: metadata[name]) : expiry.stopping(in: metadata[name])
       let last = rows.rows(under: "object/", "version")
       try loader.write(MetadataRows(values: rows.values.filter { last.values[$0.key] == nil }), to: name)
       try loader.write(last, to: name)
     }
-    return (count, warnings + Self.warnings(aboutConstantsIn: metadata[KeyValueTable.catalogName]))
+    return (count, warnings + expiry.warnings + Self.warnings(aboutConstantsIn: metadata[KeyValueTable.catalogName]))
   }
 
   /// A stored expression has only the OID of a table. That of an implicit table follows from an id which the backup lacks, so the
