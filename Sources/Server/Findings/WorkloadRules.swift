@@ -15,6 +15,7 @@ package struct WorkloadRules {
   private let delays: [Finding]
   private let traps: [Finding]
   private let logins: [Finding]
+  private let clocks: [Finding]
 
   /// The reports may lack some nodes, and need not be from the same instant.
   package init(_ reports: [WorkloadReport], snapshotAgeSeconds: UInt64) {
@@ -29,6 +30,7 @@ package struct WorkloadRules {
     backups = (reports.first { $0.node == $0.leader } ?? reports.first)?.failedBackups ?? []
     leases = reports.flatMap { $0.stuckLeases ?? [] }
     delays = DelayedReplica.findings(in: reports)
+    clocks = reports.compactMap { $0.wrongClock?.finding(on: $0.node) }
     let traps = reports.flatMap { report in (report.containedTraps ?? []).map { $0.finding(on: report.node) } }
     self.traps = traps.filter { $0.severity == .critical } + traps.filter { $0.severity != .critical }
     logins = reports.flatMap { report in (report.failingLogins ?? []).map { $0.finding(on: report.node) } }
@@ -41,7 +43,7 @@ package struct WorkloadRules {
       delays, locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.reachedShares,
       limits.nearLimits,
       limits.largeDatabases, limits.nearlyFullDisks, subscriptions, expiry.map { $0.finding },
-      leases.map { $0.finding }, traps, logins,
+      leases.map { $0.finding }, traps, logins, clocks,
     ]
     return byRule.flatMap { $0.prefix(Self.findingsPerRuleMax) }
   }
