@@ -46,7 +46,7 @@ package struct RaftSettings: Equatable, Sendable {
   /// The idle time after which a group quiesces (Raft+Quiescence.swift); nil to disable quiescence. The caller must
   /// monitor the liveness of the members' nodes.
   package var quiesceAfter: Nanoseconds?
-  /// Whether the leader serves reads under its lease. If false, every read waits for a ReadIndex round.
+  /// Whether this node relies on leases. If false, every read at its leaders waits for a ReadIndex round.
   package var leases = true
   /// The maximum drift between two clocks over an election timeout.
   package var clockDriftPercent: UInt64 = 10

@@ -45,7 +45,7 @@ struct Filestored: ParsableCommand {
   @Option(help: "Memory for the definitions and statistics of all SQL databases, such as 256MiB.")
   var catalogMemory: String?
   @Option(help: "Maximum number of client connections.") var connections: String?
-  @Option(help: "Serve reads under the leader lease: on or off.") var leases: String?
+  @Option(help: "Serve reads under leases, which need a clock that never stops: on or off.") var leases: String?
   @Option(help: "How long the event loop polls before sleeping under load, such as 200us, or off.")
   var busyPoll: String?
   @Option(help: "How long old row versions are retained at least, such as 1m.") var historyRetention: String?

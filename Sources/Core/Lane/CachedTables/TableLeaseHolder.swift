@@ -48,7 +48,7 @@ package final class TableLeaseHolder {
   /// Notes that a table is used together with another shard.
   @inline(never) func noteDemand(for table: TableID) {
     if copies.tables[table] == nil {
-      guard lane.settings.transactions.cachesTables(at: lane.catalog.clusterVersion),
+      guard lane.mayHoldLeases, lane.settings.transactions.cachesTables(at: lane.catalog.clusterVersion),
         copies.tables.count < Self.tablesMax, lane.catalog.mayCache(table)
       else { return }
       copies.add(CachedTableState(table))

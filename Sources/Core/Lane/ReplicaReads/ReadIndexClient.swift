@@ -151,6 +151,7 @@ package final class ReadIndexClient {
 
   /// Takes a lease that was granted, and decides whether the next request asks for one.
   private func updateLease(of replica: Replica, with answer: ReadIndex, requestedAt: Instant) {
+    guard lane.mayHoldLeases else { return }
     if answer.hasLease { replica.raft.acceptLease(at: answer.index, in: answer.term, requestedAt: requestedAt) }
     let duration = replica.raft.followerLeaseDuration
     let isNear = lane.now <= requestedAt + Self.leaseRoundTripMax

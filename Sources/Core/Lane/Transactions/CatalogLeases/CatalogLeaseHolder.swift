@@ -57,7 +57,7 @@ package final class CatalogLeaseHolder {
   }
 
   private func renew(_ lease: Lease, on key: [UInt8]) {
-    guard replicaSet.replica(client.shard(of: key))?.isLeader != true else {
+    guard lane.mayHoldLeases, replicaSet.replica(client.shard(of: key))?.isLeader != true else {
       return lease.holder.pause(until: lane.now + Self.retryPause)
     }
     let sent = lease.holder.beginRequest(at: lane.now)
