@@ -61,6 +61,8 @@
     case lostWakeUp = "lost-wake-up"
     /// A node with a member's incarnation is accepted even though it runs on an old copy of its disk.
     case oldCopyAdmitted = "old-copy-admitted"
+    /// A clone that has missed no write is accepted although its original is running.
+    case cloneDisplacesOriginal = "clone-displaces-original"
     /// The outcome of a write with an idempotency key is not recorded.
     case keyNotRecorded = "key-not-recorded"
     /// A node that sent a write twice treats the rejection of the second attempt as a rejection of both.

@@ -78,6 +78,9 @@ package enum NodeEvent {
 package struct NodeEffects {
   /// Each payload is sent as exactly one frame of the link.
   package var sends: [(to: NodeID, payload: [UInt8])] = []
+  /// Payloads for a peer's processes that have not been accepted. They go back on those processes' own connections, because the
+  /// link may lead to another process of the same name.
+  package var directReplies: [(to: NodeID, payload: [UInt8])] = []
   /// The messages for the other lanes of this node.
   package var laneSends: [LaneBatch] = []
   package var replies: [(id: RequestID, reply: Reply)] = []
@@ -114,7 +117,7 @@ package struct NodeEffects {
       sends.isEmpty && replies.isEmpty && sessionReplies.isEmpty && sqlTableRequests.isEmpty
       && diagnosticQueries.isEmpty && failoverSends.isEmpty && laneSends.isEmpty
       && linkSends.isEmpty && journal.isEmpty && checkpoint.isEmpty && pageReads.isEmpty && scrubReads.isEmpty
-      && peerMemory == nil && failed == nil && !drained && notices.isEmpty && spans.isEmpty
+      && peerMemory == nil && failed == nil && !drained && notices.isEmpty && spans.isEmpty && directReplies.isEmpty
     return !isEmpty
   }
 }
@@ -157,7 +160,7 @@ package enum Notice: Equatable, Sendable {
   case checkpointFinished(shards: Int, pages: Int)
   case checkpointFailed(String)
   case undecodable(from: NodeID, String)
-  /// The peer runs on a stale copy of its data directory, and its messages are ignored.
+  /// The peer runs on a stale copy or a clone of its data directory, and its messages are ignored.
   case peerOutdated(NodeID)
   /// The cluster has lost its majority and continues with these nodes.
   case recoveryBegan(Generation, survivors: [NodeID])

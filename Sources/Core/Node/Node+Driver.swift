@@ -101,7 +101,7 @@ extension Node {
   package func addDiagnostics(to json: inout JSONObjectWriter, includesKeys: Bool, _ context: any WorkloadContext) {
     DiagnosticsRenderer(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, workload: workloadRenderer(context),
-      relayedNodes: peerRelay.relayedNodes, load: activity.measureKeys()
+      relayedNodes: peerRelay.relayedNodes, rejections: staleDisks.rejections, load: activity.measureKeys()
     ).add(to: &json, includesKeys: includesKeys)
   }
 
@@ -217,6 +217,14 @@ extension Node {
   package func isCleanInMemory(_ page: PageID) -> Bool { lane.store.isCleanInMemory(page) }
   /// Whether a peer has reported that the data directory is a stale copy.
   package var isOutdated: Bool { staleDisks.state.memory.rejectedBy != nil }
+  /// Whether that has happened to any lane of this node. The driver must then close all links to other nodes.
+  package var isRejected: Bool { lane.fault?.text.hasPrefix(HealthProblem.rejectionPrefix) == true }
+  /// The peers of which this lane has recently rejected a clone.
+  package var clonedPeers: [NodeID] { staleDisks.rejections.cloned }
+  /// Returns whether the start with this nonce is the one whose payloads this lane accepts from a peer's data directory.
+  package func hasAccepted(_ nonce: UInt64, of node: NodeID, _ incarnation: Incarnation) -> Bool {
+    staleDisks.state.memory.mark(of: Member(node: node, incarnation: incarnation))?.nonce == nonce
+  }
   /// The number of corrupt replicas that are waiting for repair.
   package var corruptReplicas: Int { replicaSet.readySet.corruptReplicas }
   /// The number of shards that have lost part of their log to damage and have not recovered it yet.

@@ -269,7 +269,7 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, raftDriver: raftDriver, lifecycle: lifecycle)
     statusCollector = StatusCollector(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, peerRelay: peerRelay,
-      router: router,
+      staleDisks: staleDisks, router: router,
       scrubber: scrubber, placementAdvisor: placementAdvisor, jobRunner: jobRunner, quorumRecovery: quorumRecovery,
       linkRunner: linkRunner, laneRegistration: laneRegistration)
     diagnostics = DiagnosticRelay(lane: lane, peerSet: peerSet, router: router)

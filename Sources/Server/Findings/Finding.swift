@@ -6,6 +6,7 @@ package struct Finding: Encodable, Equatable {
     case nodeDown = "node-down"
     case nodeFailed = "node-failed"
     case unreachable, partition
+    case clone
     case fullDisk = "full-disk"
     case slowDisk = "slow-disk"
     case certificate

@@ -4,6 +4,7 @@ extension NodeEffects {
   /// Removes all effects but keeps the arrays' capacity.
   mutating func clear() {
     if !sends.isEmpty { sends.removeAll(keepingCapacity: true) }
+    if !directReplies.isEmpty { directReplies = [] }
     if !laneSends.isEmpty { laneSends.removeAll(keepingCapacity: true) }
     if !replies.isEmpty { replies.removeAll(keepingCapacity: true) }
     if !sessionReplies.isEmpty { sessionReplies.removeAll(keepingCapacity: true) }

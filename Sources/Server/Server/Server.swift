@@ -382,6 +382,7 @@ package final class Server {
       remoteSites.followLink()
       health.reviewSessions(at: now)
     }
+    clients.arrivals.reviewUnaccepted()
     clients.followNode()
   }
 
@@ -391,10 +392,10 @@ package final class Server {
       isServing: phase == .serving && node.isMember, isReady: node.isReady, policyReadAt: clients.access.lease.readAt)
   }
 
-  /// Receives each hello of a lane 0 that has passed all checks.
-  func greeted(by hello: Hello) {
-    links.greeted(by: hello, now)
-    if lanes.isFirst { publisher.greeted(by: hello, now) }
+  /// Receives the hello of a lane 0 when its connection becomes the current one, and when the node accepts its data directory.
+  func greeted(by hello: Hello, isAccepted: Bool) {
+    links.greeted(by: hello, isAccepted: isAccepted, now)
+    if lanes.isFirst, isAccepted { publisher.greeted(by: hello, now) }
   }
 
   /// For tests that run several servers in one process, whose size then says nothing about any one of them.
@@ -460,11 +461,13 @@ package final class Server {
 
   /// Applies the node directory in the first turn and whenever nodes join, move or are removed. This happens before the
   /// server listens, and in the same turn in which the node applies the change, so both always agree on the links.
+  /// A node whose data directory has been rejected has no peers.
   private func followDirectory() {
     let directory = node.nodeDirectory
-    let peers = directory.addresses.map(\.node).filter { $0 != configuration.node }
-    links.follow(node, now)
-    clients.arrivals.follow(peers)
+    let peers = node.isRejected ? [] : directory.addresses.map(\.node).filter { $0 != configuration.node }
+    let reason = node.isRejected ? "this node's data directory was rejected" : "the peer was removed from the cluster"
+    links.follow(peers, of: node, reason: reason, now)
+    clients.arrivals.follow(peers, reason: reason)
     responder.addresses = directory.addresses.map { ("\($0.node)", "\(configuration.scheme)://\($0.address)") }
     guard lanes.isFirst else { return }
     publisher.check(at: now)
@@ -527,6 +530,7 @@ package final class Server {
     for read in effects.scrubReads { files.perform(read) }
     if let request = effects.peerMemory { files.perform(request) }
     for (peer, payload) in effects.sends { links.link(to: peer.host)?.send(payload, to: peer.lane) }
+    for (peer, payload) in effects.directReplies { clients.arrivals.replyDirectly(payload, to: peer) }
     for batch in effects.laneSends { lanes.send(batch) }
     for send in effects.linkSends { remoteSites.perform(send) }
     if !effects.failoverSends.isEmpty { effects.failoverSends.forEach(remoteSites.perform) }
@@ -544,6 +548,7 @@ package final class Server {
     if let failure = effects.failed {
       lanes.runInOthers { $0.inbox.put(.siblingFailed(failure)) }
       if lanes.isFirst { log.error("the node has failed and stopped serving", metadata: ["reason": "\(failure.text)"]) }
+      if node.isRejected { followDirectory() }
     }
     let drained = effects.drained
     effects.clear()

@@ -185,6 +185,8 @@ final class Simulation {
   var targetedCrashesLeft = 100
   /// The machine affected by `Traits.hasBadMemory`.
   var badMachine: Machine?
+  /// Nil until the first clone is made.
+  var cloneStarter: CloneStarter?
   /// The time of the last acknowledged write.
   var acknowledgedAt: Instant?
   /// The ID under which the checkers track each incarnation.
@@ -330,6 +332,7 @@ final class Simulation {
     timeoutOperator?.resume(number, reply)
     sql?.resume(number, reply)
     site?.resume(number, reply)
+    cloneStarter?.resume(number, reply)
   }
 
   func handle(_ event: WorldEvent) {

@@ -8,6 +8,10 @@ package enum HealthProblem: Equatable, Sendable {
   }
 
   case failed(node: String, reason: String)
+  /// The node's peers have rejected its data directory, and hear no other process of its name.
+  case oldCopy(node: String)
+  /// They have rejected a second process, and the original is running.
+  case clone(node: String)
   case hangingDisk(node: String)
   case fullDisk(node: String, Space)
   case draining(node: String)
@@ -22,10 +26,17 @@ package enum HealthProblem: Equatable, Sendable {
   /// No survivor of a quorum recovery had the shards of these subjects.
   case unrecoverable(subjects: [String])
 
+  /// How the reason of `failed` begins if a peer has rejected the node's data directory. It is the same in release 1.2.
+  package static let rejectionPrefix = "its data directory was rejected: "
+
   /// A sentence without its period. Only a name or a lowercase word begins it.
   package var summary: String {
     switch self {
     case .failed(let node, let reason): return "\(node) is out of service: \(reason)"
+    case .oldCopy(let node):
+      return "\(node) was rejected, because it runs on an old copy of its data directory, or its disk has lost writes"
+    case .clone(let node):
+      return "\(node) exists twice: there are two nodes of that name, and the one on a copy of the disk was rejected"
     case .hangingDisk(let node):
       return "\(node): the disk hangs; a log write has been waiting for over \(NodeHealth.hangSeconds) s"
     case .fullDisk(let node, let space):
@@ -51,7 +62,13 @@ package enum HealthProblem: Equatable, Sendable {
   /// Complete sentences.
   package var remedy: String {
     switch self {
+    case .failed(let node, let reason) where reason.hasPrefix(Self.rejectionPrefix): Self.oldCopy(node: node).remedy
     case .failed(let node, _): "Repair the disk and restart the node, or use `fscluster replace \(node)`."
+    case .oldCopy(let node):
+      "Stop it; a restart will not help. If the original data directory still exists, run \(node) on that. Otherwise move "
+        + "the copy away, and rebuild the node with `fscluster join --name \(node)`."
+    case .clone(let node):
+      "Stop the clone, and leave the original \(node) running. To copy a cluster, restore a backup into a new one."
     case .hangingDisk(let node):
       "Check the device with `iostat -x` and `dmesg`, and look for other users of it or an IOPS limit. Until it is "
         + "fixed, `fscluster drain \(node)` keeps leaders off the node."

@@ -32,6 +32,8 @@ package struct PeerRoute {
   var isLinked = false
   /// When the last payload arrived that no relay had carried.
   package var heardDirectlyAt = Instant.zero
+  /// The rounds of heartbeats in which such a payload has arrived since the link opened.
+  var roundsHeard = 0
   package var detour: Detour?
 }
 

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSJournal
 import FSPrimitives
 import FSRaft
@@ -22,6 +23,7 @@ package final class PeerSet {
   private var formerPeers: [Peer] = []
   /// Identifies this start of the data directory, and its newest durable log block, in every payload.
   private(set) var ownMark: DirectoryMark
+  private var heartbeatIntervalBeganAt = Instant.zero
 
   package init(lane: Lane, boot: Boots.Boot) {
     self.lane = lane
@@ -55,6 +57,12 @@ package final class PeerSet {
     guard let index = peerIndex(node), case let route = peers[index].route else { return false }
     return route.isLinked && route.detour == nil
       && lane.now - route.heardDirectlyAt < lane.settings.raft.electionTimeoutMin
+  }
+
+  /// Returns whether the peer has been heard for a while on the direct link, which has not closed since. The late payloads of a process
+  /// that has exited arrive together, and so do not suffice.
+  func isHeardSteadily(_ node: NodeID) -> Bool {
+    peerIndex(node).map { peers[$0].route.isLinked && peers[$0].route.roundsHeard >= 3 } ?? false
   }
 
   package func wasHeard(_ node: NodeID, within time: Nanoseconds) -> Bool {
@@ -126,6 +134,19 @@ package final class PeerSet {
     sendOutbox(to: relay)
   }
 
+  /// Returns a payload that is older than every session of this start, so that it moves no replay window. The messages must be idempotent.
+  func payloadWithoutSession(_ messages: [PeerMessage]) -> [UInt8] {
+    var envelope = PayloadEnvelope(incarnation: lane.settings.me.incarnation, session: ownMark.boot << 24, sequence: 0)
+    envelope.nonce = ownMark.nonce
+    envelope.blockSequence = ownMark.sequence
+    envelope.generation = lane.generation
+    var writer = ByteWriter()
+    PayloadEnvelope.reserve(in: &writer)
+    for message in messages { message.encode(into: &writer) }
+    envelope.patch(into: &writer)
+    return writer.bytes
+  }
+
   /// Drops all messages that wait to be sent.
   package func clearOutboxes() { for index in peers.indices { peers[index].outbox.clear() } }
 
@@ -162,7 +183,9 @@ package final class PeerSet {
   }
 
   package func setLinked(_ node: NodeID, _ isLinked: Bool) {
-    if let index = peerIndex(node) { peers[index].route.isLinked = isLinked }
+    guard let index = peerIndex(node) else { return }
+    peers[index].route.isLinked = isLinked
+    peers[index].route.roundsHeard = 0
   }
 
   package func setDetour(_ detour: PeerRoute.Detour?, to node: NodeID) {
@@ -204,7 +227,11 @@ package final class PeerSet {
   }
 
   func beginHeartbeatInterval() {
-    for index in peers.indices { peers[index].sentBefore = peers[index].sent }
+    for index in peers.indices {
+      peers[index].sentBefore = peers[index].sent
+      if peers[index].route.heardDirectlyAt >= heartbeatIntervalBeganAt { peers[index].route.roundsHeard += 1 }
+    }
+    heartbeatIntervalBeganAt = lane.now
   }
 
   // MARK: - The node directory

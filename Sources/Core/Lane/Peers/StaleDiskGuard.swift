@@ -1,3 +1,4 @@
+import FSAPI
 import FSJournal
 import FSPrimitives
 import FSRaft
@@ -9,6 +10,10 @@ import FSRaft
 //     each payload    this start and the log block it relies on ──► the peer remembers the newest
 //     link opens      all starts and the block each one found ────► do they continue the remembered mark?
 //                     fails and never starts again ◄── outdated ─── no: all its messages are ignored
+//
+// A clone that has missed nothing continues the mark, like a restart. So while the accepted process seems to be running, a new
+// start waits, and that process is asked for its status (Docs/Decisions/0319). A reply proves that there are two, and the new one is
+// rejected. The link leads to the original, so the verdict also goes back on the clone's own connection.
 //
 // A copy goes undetected if it only reaches nodes that never saw a later state of the original. A node that crashes
 // forgets the marks that it received in its last second.
@@ -48,11 +53,13 @@ package struct StaleDiskState {
 /// Invariants:
 /// - The last recorded start is the running one.
 /// - A node that has been rejected has failed.
+/// - No start is rejected because of a timeout. A timeout can only admit one.
 package final class StaleDiskGuard {
   private let lane: Lane
   private let peerSet: PeerSet
 
   package private(set) var state: StaleDiskState
+  private var unaccepted = UnacceptedStarts()
 
   package init(lane: Lane, peerSet: PeerSet, start: NumberedStart) {
     self.lane = lane
@@ -62,6 +69,12 @@ package final class StaleDiskGuard {
 
   /// Marks advance with every log write of a peer, so the file is updated with this delay.
   private static let writeDelay = Nanoseconds.seconds(1)
+  /// The pause between the probes or direct replies for one start.
+  private static let messageInterval = Nanoseconds.milliseconds(250)
+  /// After this many probes without a reply, the accepted process counts as gone. A silent link closes after the same time.
+  private static let probeCountMax = 12
+  /// A clone falls silent once it has been rejected, and is reported for this long afterwards.
+  private static let cloneReportTime = Nanoseconds.seconds(300)
 
   /// Returns whether to accept a payload, based on its sender's directory mark.
   package func admits(_ envelope: PayloadEnvelope, _ messages: [PeerMessage], from node: NodeID) -> Bool {
@@ -89,28 +102,101 @@ package final class StaleDiskGuard {
     #endif
     var starts: [Boots.Boot]?
     for case .staleDisks(.starts(let reported)) in messages { starts = reported }
-    if let starts, mark.boot > known.boot, known.isContinued(by: starts) {
-      admitStart(mark, of: member)
-      return true
+    let start = unaccepted.note(mark.nonce, of: member, at: lane.now)
+    if let history = starts ?? start.waitingStarts, start.standing != .rejected {
+      if mark.boot > known.boot, known.isContinued(by: history) {
+        guard mayBeClone(start) else {
+          admitStart(mark, of: member)
+          return true
+        }
+        start.standing = .waiting(starts: history)
+      } else if start.standing != .superseded {
+        reject(start)
+      }
     }
     // Two nodes may doubt each other, so reply to this request. A stale copy's verdicts on other nodes are ignored like
     // its other messages.
     if messages.contains(.staleDisks(.startsWanted)) { sendStarts(to: member.node) }
     guard lane.fault == nil else { return false }
-    if starts != nil { lane.effects.notices.append(.peerOutdated(member.node)) }
-    if starts == nil, mark.boot > known.boot {
+    if start.waitingStarts != nil {
+      probeAcceptedProcess(for: start)
+      return false
+    }
+    if start.standing == .rejected { start.isReported = true }
+    let isNewer = mark.boot > known.boot
+    if starts == nil, isNewer, !isClone(start) {
       peerSet.send(.staleDisks(.startsWanted), to: member.node)
     } else if !messages.contains(.staleDisks(.outdated(nonce: peerSet.ownMark.nonce))) {
       // Late payloads of an exited process are also rejected. Its successor has another nonce and ignores the
       // rejection.
       peerSet.send(.staleDisks(.outdated(nonce: mark.nonce)), to: member.node)
     }
+    replyDirectly(isNewer && start.standing != .rejected ? .startsWanted : .outdated(nonce: mark.nonce), to: start)
     return false
   }
 
+  /// Returns whether the process that a new start would succeed may still be running. After a restart, the link has closed.
+  private func mayBeClone(_ start: UnacceptedStart) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.cloneDisplacesOriginal.isPlanted { return false }
+    #endif
+    return peerSet.isHeardSteadily(start.member.node) && start.probeCount < Self.probeCountMax
+  }
+
+  /// Returns whether a start has been rejected, and another process of its node has been heard since it appeared.
+  private func isClone(_ start: UnacceptedStart) -> Bool {
+    start.standing == .rejected && peerSet.peer(start.member.node).map { $0.heardAt > start.firstSeenAt } == true
+  }
+
+  private func probeAcceptedProcess(for start: UnacceptedStart) {
+    guard lane.now >= start.nextMessageAt else { return }
+    start.nextMessageAt = lane.now + Self.messageInterval
+    start.probeCount += 1
+    peerSet.send(.statusRequest(id: start.probeID), to: start.member.node)
+  }
+
+  /// Handles a status reply of an accepted process, which may answer a probe. A process that has failed may be replaced.
+  package func receivedStatus(id: UInt64, _ status: NodeStatus, from node: NodeID) {
+    let member = Member(node: node, incarnation: status.incarnation)
+    for start in unaccepted.all where start.member == member && start.probeID == id && start.waitingStarts != nil {
+      if status.state != "failed" { reject(start) }
+    }
+  }
+
+  private func reject(_ start: UnacceptedStart) {
+    start.standing = .rejected
+    start.nextMessageAt = .zero
+    lane.effects.notices.append(.peerOutdated(start.member.node))
+  }
+
+  /// Sends a message on the start's own connection. The receiver needs this lane's history in order to believe it.
+  private func replyDirectly(_ message: StaleDiskMessage, to start: UnacceptedStart) {
+    guard lane.now >= start.nextMessageAt else { return }
+    start.nextMessageAt = lane.now + Self.messageInterval
+    let payload = peerSet.payloadWithoutSession([.staleDisks(.starts(state.starts)), .staleDisks(message)])
+    lane.effects.directReplies.append((start.member.node, payload))
+  }
+
   private func admitStart(_ mark: DirectoryMark, of member: Member) {
+    unaccepted.noteAccepted(mark.nonce, of: member, after: state.memory.mark(of: member)?.nonce, at: lane.now)
     state.memory.noteStart(mark, of: member)
     state.writeAt = lane.now
+  }
+
+  /// The other nodes that have had a start rejected, sorted. Those in `cloned` run on their accepted directory nevertheless.
+  package var rejections: (cloned: [NodeID], outdated: [NodeID]) {
+    var cloned: Set<NodeID> = []
+    var outdated: Set<NodeID> = []
+    for start in unaccepted.all where start.isReported {
+      let host = start.member.node.host
+      guard host != lane.settings.me.node.host, peerSet.isPeer(host) else { continue }
+      if !isClone(start) {
+        outdated.insert(host)
+      } else if lane.now < start.lastSeenAt + Self.cloneReportTime {
+        cloned.insert(host)
+      }
+    }
+    return (cloned.sorted(), outdated.subtracting(cloned).sorted())
   }
 
   package func sendStarts(to node: NodeID) { peerSet.send(.staleDisks(.starts(state.starts)), to: node) }
@@ -122,7 +208,7 @@ package final class StaleDiskGuard {
     case .outdated(let nonce):
       guard nonce == peerSet.ownMark.nonce, state.memory.rejectedBy == nil else { return }
       (state.memory.rejectedBy, state.writeAt) = (node, lane.now)
-      lane.fail("its data directory was rejected: \(OpenError.outdated(by: node, me: lane.settings.me.node))")
+      lane.fail(HealthProblem.rejectionPrefix + "\(OpenError.outdated(by: node, me: lane.settings.me.node))")
     }
   }
 

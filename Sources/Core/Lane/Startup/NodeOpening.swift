@@ -46,8 +46,9 @@ package enum OpenError: Error, Sendable, CustomStringConvertible {
       "the cluster is at version \(found), but this binary supports \(supported). "
         + VersionRange.finalizeFirstAdvice
     case .outdated(let node, let me):
-      "\(node.host) has seen a later state of it, so it is an old copy or a clone, or its disk lost writes. Stop the "
-        + "node, move its data directory away, and rejoin it as a learner with `fscluster join --name \(me.host)`"
+      "\(node.host) has seen a later state of it or another node that uses it, so it is an old copy or a clone, or its "
+        + "disk lost writes. Stop this node. Unless the original \(me.host) still exists, move the data directory away, and "
+        + "rejoin it as a learner with `fscluster join --name \(me.host)`"
     }
   }
 }

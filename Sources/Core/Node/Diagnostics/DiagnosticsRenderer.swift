@@ -14,6 +14,7 @@ struct DiagnosticsRenderer {
   let peerSet: PeerSet
   let workload: WorkloadRenderer
   let relayedNodes: [NodeID]
+  let rejections: (cloned: [NodeID], outdated: [NodeID])
   let load: KeySampler.Measurement
 
   func add(to json: inout JSONObjectWriter, includesKeys: Bool) {
@@ -47,6 +48,8 @@ struct DiagnosticsRenderer {
         json.add("heard_ms_ago", milliseconds(since: min(peer.heardAt, peer.route.heardDirectlyAt)))
       }
       if relayedNodes.contains(node) { json.add("relayed", json: Array("true".utf8)) }
+      if rejections.cloned.contains(node) { json.add("rejected", "clone") }
+      if rejections.outdated.contains(node) { json.add("rejected", "old-copy") }
       return json.finish()
     }
   }

@@ -177,6 +177,7 @@ final class PeerDispatcher {
     case .statusReply(let id, let status):
       statusCollector.receivedStatus(id: id, status, from: node)
       catalogBarrier.receivedStatus(id: id, status, from: node)
+      staleDisks.receivedStatus(id: id, status, from: node)
     case .diagnosticRequest(let id, let kind, let argument): diagnostics.query(id: id, kind, argument, from: node)
     case .diagnosticReply(let id, let reply): diagnostics.received(id: id, reply, from: node)
     case .snapshot(let shard, let message):

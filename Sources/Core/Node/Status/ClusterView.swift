@@ -124,7 +124,9 @@ struct ClusterView {
       let problem = HealthProblem.unrecoverable(subjects: unrecoverable)
       problems.append("\(problem.summary). \(problem.remedy)")
     }
-    problems += heard.flatMap(\.limits)
+    // Several nodes report the same rejected peer.
+    var seen: Set<String> = []
+    problems += heard.flatMap(\.limits).filter { seen.insert($0).inserted }
     for (node, address) in directory.addresses where !heard.contains(where: { $0.node == node }) {
       problems.append("\(node) at \(address) is not responding\(repair(of: node))")
     }

@@ -28,6 +28,7 @@ final class StatusCollector {
   private let spaceBudget: SpaceBudget
   private let peerSet: PeerSet
   private let peerRelay: PeerRelay
+  private let staleDisks: StaleDiskGuard
   private let router: RequestRouter
   private let scrubber: Scrubber
   private let placementAdvisor: PlacementAdvisor
@@ -44,7 +45,7 @@ final class StatusCollector {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, peerRelay: PeerRelay,
-    router: RequestRouter,
+    staleDisks: StaleDiskGuard, router: RequestRouter,
     scrubber: Scrubber, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner, quorumRecovery: QuorumRecovery,
     linkRunner: LinkRunner, laneRegistration: LaneRegistration
   ) {
@@ -55,6 +56,7 @@ final class StatusCollector {
     self.spaceBudget = spaceBudget
     self.peerSet = peerSet
     self.peerRelay = peerRelay
+    self.staleDisks = staleDisks
     self.router = router
     self.scrubber = scrubber
     self.placementAdvisor = placementAdvisor
@@ -160,7 +162,16 @@ final class StatusCollector {
   private func currentProblems(_ health: NodeHealth) -> [String] {
     let host = lane.settings.me.node.host
     let observed = (driverProblems + [laneRegistration.problem].compactMap { $0 }).map { "\(host): \($0)" }
-    return health.problems.map(\.summary) + observed + replicaSet.replicas.flatMap(replicaProblems)
+    return health.problems.map(\.summary) + observed + rejectedPeers + replicaSet.replicas.flatMap(replicaProblems)
+  }
+
+  /// A node that has been rejected cannot report that itself, because its peers ignore it.
+  private var rejectedPeers: [String] {
+    guard lane.settings.me.node.isHost, lane.fault == nil else { return [] }
+    let (cloned, outdated) = staleDisks.rejections
+    let clones = cloned.map { HealthProblem.clone(node: $0.description) }
+    let oldCopies = outdated.map { HealthProblem.oldCopy(node: $0.description) }
+    return (clones + oldCopies).map { "\($0.summary). \($0.remedy)" }
   }
 
   /// Describes the replica's problems: lagging followers, lost data, corruption and snapshot transfers.

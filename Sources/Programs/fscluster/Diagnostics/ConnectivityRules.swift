@@ -14,7 +14,14 @@ struct ConnectivityRules {
   /// The member of that name in `GET /v1/cluster`.
   let unavailable: [String]
 
-  var findings: [Finding] { quorum + after.silent.map(finding) + partitions }
+  var findings: [Finding] { quorum + after.silent.map(finding) + partitions + clones }
+
+  /// Returns the nodes that any other has rejected for this reason, sorted.
+  private func rejected(as reason: String) -> [String] {
+    Set(after.reports.flatMap(\.members).filter { $0.rejected == reason }.map(\.node)).sorted()
+  }
+
+  private var clones: [Finding] { rejected(as: "clone").compactMap { Finding(.clone(node: $0)) } }
 
   private var quorum: [Finding] {
     if (before.reports + after.reports).allSatisfy({ $0.leader == nil }) {
@@ -24,6 +31,10 @@ struct ConnectivityRules {
   }
 
   private func finding(_ silent: Survey.Silent) -> Finding {
+    // A rejected node that responds reports its own failure.
+    if rejected(as: "old-copy").contains(silent.node), let finding = Finding(.oldCopy(node: silent.node)) {
+      return finding
+    }
     let hearing = after.reports.filter { Self.hears($0, silent.node, within: Self.recentMilliseconds) }.map(\.node)
     if silent.isListening {
       return Finding(

@@ -9,7 +9,8 @@ extension Finding {
     var nodes: [String] = []
     switch problem {
     case .draining: return nil
-    case .failed(let node, _): (kind, nodes) = (.nodeFailed, [node])
+    case .failed(let node, _), .oldCopy(let node): (kind, nodes) = (.nodeFailed, [node])
+    case .clone(let node): (kind, nodes, severity) = (.clone, [node], .warning)
     case .hangingDisk(let node): (kind, nodes) = (.slowDisk, [node])
     case .fullDisk(let node, _): (kind, nodes) = (.fullDisk, [node])
     case .partition(let node, let peers): (kind, nodes) = (.partition, [node] + peers)

@@ -27,6 +27,8 @@ struct NodeDiagnostics: Decodable {
     /// Nil for the node itself, and for a peer that it has never heard. Relayed payloads do not count.
     var heardMsAgo: UInt64?
     var relayed: Bool?
+    /// `clone` or `old-copy`, if the reporting node has rejected a process of this name.
+    var rejected: String?
   }
 
   struct Shard: Decodable {

@@ -88,6 +88,8 @@ struct Liveness: Encodable, Equatable {
     case unresponsive
     /// The node responds to this machine, but not to its peers.
     case partitioned
+    /// Its peers have rejected its data directory.
+    case rejected
   }
 
   /// The process state according to the node's pid file; `unknown` without a local pid file.
@@ -109,13 +111,15 @@ struct Liveness: Encodable, Equatable {
   }
 
   /// Diagnoses the nodes that the cluster reports as down, and returns the results by node name.
-  static func diagnose(_ nodes: [NodeList.Node], responders: [String], directory: ClusterDirectory?) -> [String:
-    Liveness]
-  {
+  static func diagnose(_ nodes: [NodeList.Node], responders: [String], rejected: [String], directory: ClusterDirectory?) -> [String: Liveness] {
     let down = nodes.filter { $0.state == "down" }
     let probes = PortProbe.run(down.map { $0.hostAndPort })
     var results: [String: Liveness] = [:]
     for (node, probe) in zip(down, probes) {
+      guard !rejected.contains(node.id) else {
+        results[node.id] = Liveness(state: .rejected, reason: "it runs on an old copy of its data directory, and must be rebuilt")
+        continue
+      }
       results[node.id] =
         responders.contains(node.id)
         ? Liveness(state: .partitioned, reason: "it responds to this machine, so check the network between the nodes")

@@ -1,3 +1,4 @@
+import FSAPI
 import FSAdmin
 import FileStoreClient
 
@@ -18,6 +19,17 @@ struct StatusSource {
   var list: NodeList
   /// The nodes that have responded to this program themselves. Empty if only one was asked.
   var responders: [String] = []
+  /// The problems that those nodes have reported.
+  private var problemsOfResponders: [String] = []
+
+  /// The nodes whose data directory has been rejected, by their own account or by that of a peer.
+  var rejected: [String] {
+    let problems = info.limits + problemsOfResponders
+    return list.nodes.map(\.id).filter { node in
+      let signs: [HealthProblem] = [.oldCopy(node: node), .failed(node: node, reason: HealthProblem.rejectionPrefix)]
+      return signs.contains { sign in problems.contains { $0.hasPrefix(sign.summary) } }
+    }
+  }
 
   /// `get` returns the body of a successful response from any node.
   init(_ cluster: Cluster, get: (String) throws(CommandError) -> [UInt8]) throws(CommandError) {
@@ -40,6 +52,7 @@ struct StatusSource {
       guard let other = try? Cluster.decode(ClusterInfo.self, response.body, of: "/v1/cluster"), other.id == info.id
       else { continue }
       if let node = other.node { responders.append(node) }
+      problemsOfResponders += other.limits
       if Self.rank(other) > Self.rank(best?.info ?? info) { best = (endpoint, response.body, other) }
     }
     guard let best else { return }

@@ -45,8 +45,9 @@ final class Link {
   private var rotation = AddressRotation()
   /// The address of the current or latest attempt.
   private var address: SocketAddress?
-  /// The incarnation at the other end of the open link.
+  /// The incarnation at the other end of the open link, and the nonce of its process.
   private var incarnation: Incarnation?
+  private var nonce: UInt64 = 0
   /// The peer's lanes, as of its last hello, and the one to which it is passing this link's payloads.
   private var lanes: [NodeID] = []
   private var currentLane = LaneID(0)
@@ -108,6 +109,12 @@ final class Link {
   func leaveReplacedIncarnation(_ now: Instant) {
     guard isOpen, let incarnation, !candidates.isCurrent(incarnation) else { return }
     fail("the peer has a new data directory", now)
+  }
+
+  /// Reconnects if the link leads to another process of the data directory than the one that the node has accepted.
+  func leaveOtherProcess(than accepted: Hello, _ now: Instant) {
+    guard isOpen, incarnation == accepted.incarnation, nonce != accepted.nonce else { return }
+    fail("another process has the peer's data directory", now)
   }
 
   // MARK: - Timers
@@ -193,10 +200,15 @@ final class Link {
       switch (LinkFrame.kind(of: frame), state) {
       case (.generation, .greeting) where frame.count == 2: inbox.put(.leftBehind(by: peer, Generation(frame[1])))
       case (.hello, .greeting): greeted(LinkFrame.body(of: frame), connection, now)
-      case (.pong, .open): break
+      case (.pong, .open): takeDirectReply(LinkFrame.body(of: frame))
       default: return fail("unexpected frame", now)
       }
     }
+  }
+
+  private func takeDirectReply(_ body: UnsafeRawBufferPointer) {
+    guard let lane = body.first, Int(lane) < lanes.count else { return }
+    inbox.put(.received(from: lanes[Int(lane)], payload: Array(body.dropFirst())))
   }
 
   private func greeted(_ body: UnsafeRawBufferPointer, _ connection: PeerConnection, _ now: Instant) {
@@ -211,6 +223,7 @@ final class Link {
       opens += 1
       backoff = Self.backoffMin
       incarnation = theirs.incarnation
+      nonce = theirs.nonce
       loggedFailures = []
       lastPing = now
       log.info("connected to a peer", metadata: ["peer": "\(peer)", "boot": "\(theirs.boot)"])

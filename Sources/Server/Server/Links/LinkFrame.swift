@@ -11,11 +11,12 @@ import enum FSSchema.TableLimits
 ///     3  part        a fragment of a payload that is larger than a frame; more follow
 ///     4  last part   the final fragment of a payload
 ///     5  ping        a liveness check from the dialing side
-///     6  pong        the reply to a ping
+///     6  pong        the reply to a ping. It may carry a direct reply: the sender's lane as one byte, and a payload
 ///     7  generation  sent by a recovered cluster to a node that it rejects, just before closing
 ///     8  lane        the receiver's lane for the following payloads, as one byte; initially lane 0
 ///
-/// Pings distinguish an idle link from a dead one. Payloads flow only from the dialing side to the accepting side.
+/// Pings distinguish an idle link from a dead one. Payloads flow from the dialing side to the accepting side, except for
+/// `NodeEffects.directReplies`. Release 1.2 ignores the body of a pong.
 enum LinkFrame {
   enum Kind: UInt8 { case hello = 1, payload, part, lastPart, ping, pong, generation, lane }
 

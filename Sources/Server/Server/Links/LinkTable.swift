@@ -80,11 +80,11 @@ final class LinkTable {
 
   // MARK: - Node directory
 
-  /// Opens links to new nodes, closes links to removed nodes, and updates the addresses of the others.
-  func follow(_ node: Node, _ now: Instant) {
+  /// Opens links to new `peers`, updates the addresses of the others, and closes all further links for the given reason.
+  func follow(_ peers: [NodeID], of node: Node, reason: String, _ now: Instant) {
     generation = node.nodeDirectory.generation
-    let wanted = node.nodeDirectory.addresses.filter { $0.node != me }
-    for link in all where !wanted.contains(where: { $0.node == link.peer }) { close(link, now) }
+    let wanted = node.nodeDirectory.addresses.filter { peers.contains($0.node) }
+    for link in all where !wanted.contains(where: { $0.node == link.peer }) { close(link, reason, now) }
     for (peer, address) in wanted {
       let candidates = PeerAddresses(
         directory: address, incarnation: node.nodeDirectory.incarnation(of: peer),
@@ -97,11 +97,11 @@ final class LinkTable {
     lookUp(now)
   }
 
-  private func close(_ link: Link, _ now: Instant) {
+  private func close(_ link: Link, _ reason: String, _ now: Instant) {
     all.removeAll { $0 === link }
     byNode[link.peer] = nil
     leaving.append(link)
-    link.close("the peer was removed from the cluster", now)
+    link.close(reason, now)
   }
 
   private func open(_ node: NodeID, _ candidates: PeerAddresses) -> Link {
@@ -121,12 +121,13 @@ final class LinkTable {
   // MARK: - Addresses
 
   /// Takes the address that a peer has announced on its own link to this node.
-  func greeted(by hello: Hello, _ now: Instant) {
+  func greeted(by hello: Hello, isAccepted: Bool, _ now: Instant) {
     guard let link = byNode[hello.node], !hello.address.isEmpty else { return }
     var candidates = link.candidates
     candidates.announced = (hello.address, hello.incarnation)
     link.update(candidates, resolver, now)
     if candidates.isCurrent(hello.incarnation) { link.leaveReplacedIncarnation(now) }
+    if isAccepted { link.leaveOtherProcess(than: hello, now) }
     lookUp(now)
   }
 

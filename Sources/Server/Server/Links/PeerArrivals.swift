@@ -7,8 +7,10 @@ import FSTransport
 /// The incoming links from other nodes. They deliver payloads; only hellos and pongs are sent back.
 ///
 /// A peer is authenticated by its certificate, whose URI names the cluster and the node and which Transport verifies
-/// against the node CA. Its hello must match. The node directory, which can change, determines which nodes are peers. A
-/// new link from a lane replaces the previous one, which is closed.
+/// against the node CA. Its hello must match. The node directory, which can change, determines which nodes are peers.
+///
+/// Each lane of a peer has one *current* connection. A new one replaces it only if it comes from the same process, or once the node has
+/// accepted its process's data directory (Docs/Decisions/0319). Until then both deliver payloads, and the node ignores the newcomer's.
 final class PeerArrivals {
   private let hello: Hello
   private let clusterID: String
@@ -21,6 +23,10 @@ final class PeerArrivals {
   private let connections: ConnectionTable
   private let faults: InjectedFaults?
   private(set) var rejected: UInt64 = 0
+  /// By a peer's lane: the hello of its latest current connection. Never iterated.
+  private var currentHellos: [NodeID: Hello] = [:]
+  /// The connections of processes that the node has not accepted, oldest first. Some of them are current.
+  private var unaccepted: [(connection: Connection, hello: Hello)] = []
 
   init(
     hello: Hello, node: Node, inbox: Inbox, lanes: Lanes, log: ThrottledLog, connections: ConnectionTable,
@@ -36,11 +42,14 @@ final class PeerArrivals {
     self.faults = faults
   }
 
-  /// Replaces the set of peers and closes the connections of removed ones.
-  func follow(_ peers: [NodeID]) {
+  /// Replaces the set of peers and closes the connections of the others, for the given reason.
+  func follow(_ peers: [NodeID], reason: String) {
     for (gone, connection) in connections.peers where !peers.contains(gone.host) {
-      log.unthrottled.info("closing a connection: the peer was removed from the cluster", metadata: ["peer": "\(gone)"])
+      log.unthrottled.info("closing a connection: \(reason)", metadata: ["peer": "\(gone)"])
       connections.end(number: connection)
+    }
+    for (connection, theirs) in unaccepted where !connection.isEnding && !peers.contains(theirs.node.host) {
+      connections.end(connection)
     }
     self.peers = peers
   }
@@ -122,19 +131,61 @@ final class PeerArrivals {
     hello.versions = node.versionClaim
     // A rejected peer also gets the hello, from which it learns the reason.
     hello.encoded(to: theirs.node).withUnsafeBytes { connection.transport.sendFrame($0) }
-    inbox.put(.clusterVersionHeard(theirs.versions.finalized))
+    // A clone may belong to a copy of the cluster that has been upgraded since.
+    if !hasRival(theirs) { inbox.put(.clusterVersionHeard(theirs.versions.finalized)) }
     if let conflict = hello.versions.conflict(withPeer: theirs.versions) {
       throw .invalid("\(theirs.node): \(conflict)")
     }
     connection.isOpened = true
-    connections.assign(connection, to: theirs.node)
-    guard theirs.node.isHost else { return }
-    log.unthrottled.info("a peer connected", metadata: ["peer": "\(theirs.node)", "boot": "\(theirs.boot)"])
-    lanes.runInAll { $0.greeted(by: theirs) }
+    connection.peer = theirs.node
+    if theirs.node.isHost {
+      log.unthrottled.info(
+        "a peer connected",
+        metadata: ["peer": "\(theirs.node)", "boot": "\(theirs.boot)", "address": "\(theirs.address)"])
+    }
+    review(connection, theirs)
+  }
+
+  /// Returns whether the current connection of the hello's lane is that of another process.
+  private func hasRival(_ theirs: Hello) -> Bool {
+    guard connections.peers[theirs.node] != nil, let current = currentHellos[theirs.node] else { return false }
+    return current.incarnation != theirs.incarnation || current.nonce != theirs.nonce
+  }
+
+  /// Follows the node's verdicts on new processes, and the ends of their rivals' connections. Call it after the node's turn.
+  @inline(__always) func reviewUnaccepted() {
+    guard !unaccepted.isEmpty else { return }
+    for (connection, theirs) in exchange(&unaccepted, with: []) where !connection.isEnding && !connection.isRejected {
+      review(connection, theirs)
+    }
+  }
+
+  private func review(_ connection: Connection, _ theirs: Hello) {
+    // The hellos of all lanes name the start of lane 0.
+    let isAccepted = node.hasAccepted(theirs.nonce, of: theirs.node.host, theirs.incarnation)
+    let becomesCurrent = connections.peers[theirs.node] != connection.number && (isAccepted || !hasRival(theirs))
+    if becomesCurrent {
+      connections.assign(connection, to: theirs.node)
+      currentHellos[theirs.node] = theirs
+      inbox.put(.clusterVersionHeard(theirs.versions.finalized))
+    }
+    if !isAccepted { unaccepted.append((connection, theirs)) }
+    guard theirs.node.isHost, becomesCurrent || isAccepted else { return }
+    lanes.runInAll { $0.greeted(by: theirs, isAccepted: isAccepted) }
+  }
+
+  /// Performs one of `NodeEffects.directReplies`. The payload is dropped unless this lane has such a connection.
+  func replyDirectly(_ payload: [UInt8], to peer: NodeID) {
+    let frame = [LinkFrame.Kind.pong.rawValue, UInt8(lanes.own.rawValue)] + payload
+    for (connection, theirs) in unaccepted where theirs.node == peer && !connection.isEnding {
+      frame.withUnsafeBytes { connection.transport.sendFrame($0) }
+      connections.markDirty(connection)
+    }
   }
 
   /// Rejects a node that is not a peer. It may have been declared lost and still consider itself a member.
   private func rejectUnknownNode(_ unknownNode: NodeID, _ connection: Connection) {
+    guard !node.isRejected else { return reject(connection, "this node's data directory was rejected") }
     if node.appliedGeneration > .zero {
       [LinkFrame.Kind.generation.rawValue, node.appliedGeneration.rawValue].withUnsafeBytes {
         connection.transport.sendFrame($0)

@@ -40,7 +40,7 @@ enum InterestingState: Int, CaseIterable {
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
   case countedPartsSplit
   case logDiscarded, payloadRelayed
-  case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
+  case oldCopyRejected, cloneRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed, watchedChange
   case sqlCommitted, indexChecked, cacheChecked, revocationChecked, sqlTableSplit, sqlStandbyChecked, tableConverted
@@ -85,7 +85,7 @@ enum InterestingState: Int, CaseIterable {
   /// States that random fault plans rarely or never reach.
   static let ofScenarios: [InterestingState] = [
     .stateSalvaged, .stateReplayed, .superblockRotted, .snapshotDamaged, .divergenceFound, .majorityDiedInJoint,
-    .overloaded,
+    .overloaded, .cloneRejected,
   ]
 
   /// States that only seeds with placement reach.
@@ -221,6 +221,7 @@ enum InterestingState: Int, CaseIterable {
     case .diskReplaced: "machine with an empty disk"
     case .onlyVoter: "group of one voter"
     case .oldCopyRejected: "old disk copy rejected"
+    case .cloneRejected: "clone of a running node rejected"
     case .payloadRelayed: "payload relayed around a cut link"
     case .leadersDiffer: "table and catalog have different leaders"
     case .staleLeaderResumed: "deposed leader resumes after a pause"

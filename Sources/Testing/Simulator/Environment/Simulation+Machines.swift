@@ -171,6 +171,7 @@ extension Simulation {
       complete(.peersWritten(write), of: machine)
     }
     for (to, payload) in effects.sends { send(payload, from: machine, to: self.machine(named: to)) }
+    for (to, payload) in effects.directReplies { cloneStarter?.replyDirectly(payload, to: to, from: machine) }
     for batch in effects.laneSends { pass(batch, from: machine) }
     if !effects.sends.isEmpty || !effects.laneSends.isEmpty { sent(machine) }
     for send in effects.failoverSends { site?.carry(send, from: machine) }

@@ -73,6 +73,8 @@ enum Fault: Equatable {
   /// Restarts a voter on an empty disk. The operator then adds it again in place of its old incarnation.
   case loseDisk(Victim)
   case readdWipedNodes
+  /// Copies the disk of a running node, and starts the copy beside it after a delay. Without a victim, it clones all nodes.
+  case clone(Victim?, startAfter: Nanoseconds)
   /// Starts a job, then crashes or isolates the leader of the system shard.
   case shardCommandAndFailLeader(crashes: Bool)
   case replace([Victim], by: [Int])

@@ -66,6 +66,9 @@ extension Simulation {
     case .damageSnapshot: armedFaults.damagesSnapshot = true
     case .badMemory: (badMachine, armedFaults.changesRow) = (badMachine ?? machine(.follower), true)
     case .loseDisk(let victim): replaceDisk(machine(victim))
+    case .clone(let victim, let delay):
+      cloneStarter = cloneStarter ?? CloneStarter(self)
+      cloneStarter?.clone(victim.map { [machine($0)] } ?? Array(hosts), after: delay)
     case .readdWipedNodes: changeMembers(add: hosts.filter { $0.tracked != $0.id }, remove: [])
     case .replace(let old, let new): changeMembers(add: new.map { machines[$0] }, remove: old.map(machine))
     case .flood(let victim, let count): flood(machine(victim), count)

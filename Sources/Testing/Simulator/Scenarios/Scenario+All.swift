@@ -61,6 +61,11 @@ extension Scenario {
       $0.every(9, .backUp(.leader, restoreAfter: .seconds(4)), .backUp(.follower, restoreAfter: .seconds(4)))
       $0.every(14, .isolate(.leader, .seconds(2)))
     },
+    Scenario(6, "clones-start", shows: [.cloneRejected], outageMax: undisturbed) {
+      $0.every(
+        4, .clone(nil, startAfter: .zero), .clone(.leader, startAfter: .zero), .clone(nil, startAfter: .seconds(1)),
+        .clone(.follower, startAfter: .zero))
+    },
     // Simulates an expired certificate or one from another authority. Installing a new one requires a restart.
     Scenario(35, "certificate-rejected", shows: [.cleanStop], outageMax: failover) {
       $0.every(10, .partition(.leader, .refused, .seconds(7)), .stop(.follower, restartAfter: .milliseconds(200)))

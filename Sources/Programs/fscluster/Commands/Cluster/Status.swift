@@ -13,7 +13,8 @@ struct Status: ParsableCommand {
       If the first node misses a leader or a node, all nodes are asked, and the most complete view is shown. A node \
       that does not respond to its peers is probed from this machine. It is "stopped" if the connection is refused or \
       its local process has exited, "unreachable" if its host does not respond, "partitioned" if it responds to this \
-      machine, and "unresponsive" if it is running but does not. Warnings about blocked writers, old snapshots and limits that are near do not change the exit status.
+      machine, and "unresponsive" if it is running but does not. It is "rejected" if it runs on an old copy of its data directory. \
+      Warnings about blocked writers, old snapshots and limits that are near do not change the exit status.
       """)
 
   @Flag(help: "Show all problems, nodes and replicas, with disk, scrub and memory details.") var verbose = false
@@ -53,7 +54,7 @@ struct Status: ParsableCommand {
     let (about, info, nodes, list) = (source.infoBody, source.info, source.listBody, source.list)
     let running = info.leader == nil ? nil : runningJobs(source.cluster)
     let warnings = WarningList.fetch(from: source.cluster, snapshotAgeSeconds: snapshotAgeSeconds)
-    let liveness = Liveness.diagnose(list.nodes, responders: source.responders, directory: directory)
+    let liveness = Liveness.diagnose(list.nodes, responders: source.responders, rejected: source.rejected, directory: directory)
     let check = info.leader == nil ? nil : StoredCheck.fetch(from: source.cluster)
     let report = StatusReport(
       cluster: info, nodes: list.nodes, change: list.change, running: running, liveness: liveness, warnings: warnings,
