@@ -29,6 +29,8 @@ package enum NodeEvent {
   indirect case directoryChanged(NodeDirectory)
   /// Another lane of this node has failed, which takes the whole node out of service.
   case siblingFailed(NodeFault)
+  /// Another lane of this node has reported `Notice.electionsFailing`. Only lane 0 votes, and so sees every election.
+  case siblingSawElectionsFail
   case requested(Request)
   /// An SQL session has ended, and has no request in progress.
   case sessionClosed(SessionID)
@@ -155,6 +157,8 @@ package enum Notice: Equatable, Sendable {
   case clusterVersionRaised(ClusterVersion)
   /// The value in effect has changed. `overrides` is what the node's own configuration says, if that no longer counts.
   case settingChanged(ClusterSetting, value: String, overrides: String?)
+  /// The system shard's elections keep failing, so the lane uses the longest election timeout for a while.
+  case electionsFailing
   case checkpointBegan
   /// `shards` counts the shards whose records the checkpoint rewrote.
   case checkpointFinished(shards: Int, pages: Int)

@@ -271,7 +271,7 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, peerRelay: peerRelay,
       staleDisks: staleDisks, router: router,
       scrubber: scrubber, placementAdvisor: placementAdvisor, jobRunner: jobRunner, quorumRecovery: quorumRecovery,
-      linkRunner: linkRunner, laneRegistration: laneRegistration)
+      linkRunner: linkRunner, laneRegistration: laneRegistration, settingsFollower: settingsFollower)
     diagnostics = DiagnosticRelay(lane: lane, peerSet: peerSet, router: router)
     retentionAdmission = RetentionAdmission(lane: lane)
     requestDispatcher = RequestDispatcher(
@@ -359,6 +359,7 @@ package final class Node {
     case .lanesStarted(let lanes, let active): laneRegistration.start(lanes, active: active)
     case .directoryChanged(let directory): peerDispatcher.install(directory)
     case .siblingFailed(let fault): lane.fail(fault.text)
+    case .siblingSawElectionsFail: settingsFollower.beginFallback()
     case .requested(let request): router.accept(request)
     case .sessionClosed(let id): sessions.close(id)
     case .sqlTableReplied(let id, let reply): transactions.sqlTables.replied(id, reply)

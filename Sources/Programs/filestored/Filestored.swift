@@ -46,6 +46,7 @@ struct Filestored: ParsableCommand {
   var catalogMemory: String?
   @Option(help: "Maximum number of client connections.") var connections: String?
   @Option(help: "Serve reads under leases, which need a clock that never stops: on or off.") var leases: String?
+  @Option(help: "Election timeout, such as 2s. It overrides a shorter one of the cluster.") var electionTimeout: String?
   @Option(help: "How long the event loop polls before sleeping under load, such as 200us, or off.")
   var busyPoll: String?
   @Option(help: "How long old row versions are retained at least, such as 1m.") var historyRetention: String?
@@ -116,7 +117,7 @@ struct Filestored: ParsableCommand {
       (.databaseShardSize, databaseShardSize),
       (.transactionTimeout, transactionTimeout), (.transactionSize, transactionSize), (.slowStatement, slowStatement),
       (.autoAnalyze, autoAnalyze), (.idleInTransactionSessionTimeout, idleInTransactionSessionTimeout),
-      (.idleSessionTimeout, idleSessionTimeout), (.allowPlaintext, allowPlaintext),
+      (.idleSessionTimeout, idleSessionTimeout), (.allowPlaintext, allowPlaintext), (.electionTimeout, electionTimeout),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

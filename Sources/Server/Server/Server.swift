@@ -562,6 +562,7 @@ package final class Server {
         return log.error("could not update the `lanes` file", metadata: ["reason": "\(error)"])
       }
     case .advisoryLocksLost(let sessions): sql.sessions.terminate(sessions)
+    case .electionsFailing: lanes.runInOthers { $0.inbox.put(.siblingSawElectionsFail) }
     // Lane 0 reports these too.
     case .leaderChanged(Node.systemShard, _, _), .clusterVersionRaised, .settingChanged, .recoveryBegan:
       guard lanes.isFirst else { return }

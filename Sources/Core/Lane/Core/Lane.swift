@@ -10,7 +10,7 @@ import FSTables
 /// - `now` never goes back, and `fault` is never cleared.
 /// - A closing node is also draining, and only a closing node becomes closed.
 package final class Lane {
-  /// Only the components in Settings/ change them, at the end of a turn.
+  /// Only the components in Settings/ change them, at the end of a turn or with the node heartbeats.
   @exclusivity(unchecked) package var settings: NodeSettings
   /// The boot number of this start.
   package let boot: UInt64

@@ -22,7 +22,12 @@ package struct ConfiguredSetting: Equatable, Sendable {
 /// a node that was down, or that joins, like any other entry.
 ///
 /// Invariant: between turns, each setting has the cluster's value if that is set, and otherwise the value that the node started with.
+/// The election timeout may be longer, because the cluster cannot change a value with which it elects no leader: it is at least the
+/// value in the node's configuration, and it is the longest possible one for a while after elections have kept failing.
 package final class SettingsFollower {
+  /// Long enough for an operator to change the setting.
+  private static let fallbackTime = Nanoseconds.seconds(60)
+
   private let lane: Lane
   private let liveness: Liveness
   private let quarantine: QuarantineKeeper
@@ -33,6 +38,9 @@ package final class SettingsFollower {
   private var applied: ClusterSettings?
   /// The generation of the catalog that `applied` matches.
   package private(set) var catalogSeen = UInt64.max
+  private var electionWatch = ElectionWatch()
+  /// Until when the longest election timeout is in effect. Nil if it is not.
+  private var fallbackEndsAt: Instant?
 
   package init(lane: Lane, liveness: Liveness, quarantine: QuarantineKeeper) {
     self.lane = lane
@@ -49,7 +57,8 @@ package final class SettingsFollower {
     let stored = lane.catalog.clusterSettings
     guard stored != applied else { return }
     for setting in ClusterSetting.allCases where stored[setting] != applied?[setting] {
-      if let value = stored[setting] ?? own[setting] { lane.settings.set(setting, to: value) }
+      if setting == .electionTimeout { fallbackEndsAt = nil }
+      if let value = wantedValue(of: setting, stored: stored) { lane.settings.set(setting, to: value) }
       let value = setting.format(valueInEffect(setting))
       let configured = lane.settings.configuredValue(of: setting)
       lane.effects.notices.append(
@@ -59,6 +68,52 @@ package final class SettingsFollower {
     liveness.intervalChanged()
     quarantine.update()
   }
+
+  private func wantedValue(of setting: ClusterSetting, stored: ClusterSettings) -> UInt64? {
+    guard let value = stored[setting], let ownValue = own[setting] else { return stored[setting] ?? own[setting] }
+    let isLowerBound = setting == .electionTimeout && lane.settings.configuredValue(of: setting) != nil
+    return isLowerBound ? max(value, ownValue) : value
+  }
+
+  // MARK: - Failing elections
+
+  /// Begins or ends the fallback to the longest election timeout. Call it with the node heartbeats.
+  package func reviewElections() {
+    let raft = lane.system.raft
+    if electionWatch.observe(term: raft.term, commitIndex: raft.commitIndex, at: lane.now) {
+      if beginFallback() { lane.effects.notices.append(.electionsFailing) }
+    } else if let end = fallbackEndsAt, lane.now >= end {
+      fallbackEndsAt = nil
+      if let value = wantedValue(of: .electionTimeout, stored: lane.catalog.clusterSettings) {
+        setElectionTimeout(Nanoseconds(value))
+      }
+    }
+  }
+
+  /// Returns false, without an effect, if the timeout is the longest already.
+  @discardableResult package func beginFallback() -> Bool {
+    guard lane.fault == nil, lane.settings.raft.electionTimeoutMin < ClusterSetting.electionTimeoutMax else {
+      return false
+    }
+    fallbackEndsAt = lane.now + Self.fallbackTime
+    setElectionTimeout(ClusterSetting.electionTimeoutMax)
+    return true
+  }
+
+  private func setElectionTimeout(_ timeout: Nanoseconds) {
+    lane.settings.set(.electionTimeout, to: timeout.rawValue)
+    liveness.intervalChanged()
+    quarantine.update()
+  }
+
+  /// Describes the fallback while it lasts.
+  package var problem: String? {
+    guard fallbackEndsAt != nil else { return nil }
+    return "elections kept failing, so it uses the longest election timeout for a minute. If the network is slow, "
+      + "run `fscluster settings set election-timeout 2s`"
+  }
+
+  // MARK: - Values in effect
 
   /// Returns the value with which the lane's components work.
   package func valueInEffect(_ setting: ClusterSetting) -> UInt64 {

@@ -183,6 +183,7 @@ final class TurnScheduler {
       plaintextGuard.announceWhenDue()
       peerDispatcher.forwardAudit.runWhenDue()
       peerDispatcher.reviewDetours()
+      settingsFollower.reviewElections()
     }
     while let replica = replicaSet.takeDue() {
       // Usually the replica has been active since the timer was set, so its deadline is now later.

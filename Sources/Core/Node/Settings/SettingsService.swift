@@ -52,11 +52,15 @@ final class SettingsService {
 
   private func describe(_ setting: ClusterSetting) -> [UInt8] {
     let configured = lane.settings.configuredValue(of: setting)
-    let isStored = lane.catalog.clusterSettings[setting] != nil
+    let value = follower.valueInEffect(setting)
+    let stored = lane.catalog.clusterSettings[setting]
+    // Only the election timeout can differ from the cluster's value.
+    let isStored = stored != nil && (setting != .electionTimeout || stored == value)
+    let isFallback = setting == .electionTimeout && follower.problem != nil
     var json = JSONObjectWriter()
     json.add("name", setting.name)
-    json.add("value", setting.format(follower.valueInEffect(setting)))
-    json.add("source", isStored ? "cluster" : configured == nil ? "default" : "node")
+    json.add("value", setting.format(value))
+    json.add("source", isStored ? "cluster" : configured != nil || isFallback ? "node" : "default")
     json.add("node_value", configured)
     json.add("valid_values", setting.validValues)
     return json.finish()

@@ -36,6 +36,7 @@ final class StatusCollector {
   private let quorumRecovery: QuorumRecovery
   private let linkRunner: LinkRunner
   private let laneRegistration: LaneRegistration
+  private let settingsFollower: SettingsFollower
 
   private(set) var statusRounds: [StatusRound] = []
   private var statusSequence: UInt64 = 0
@@ -47,8 +48,9 @@ final class StatusCollector {
     lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, peerRelay: PeerRelay,
     staleDisks: StaleDiskGuard, router: RequestRouter,
     scrubber: Scrubber, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner, quorumRecovery: QuorumRecovery,
-    linkRunner: LinkRunner, laneRegistration: LaneRegistration
+    linkRunner: LinkRunner, laneRegistration: LaneRegistration, settingsFollower: SettingsFollower
   ) {
+    self.settingsFollower = settingsFollower
     self.linkRunner = linkRunner
     self.laneRegistration = laneRegistration
     self.lane = lane
@@ -161,7 +163,9 @@ final class StatusCollector {
   /// Describes the problems that currently affect this node.
   private func currentProblems(_ health: NodeHealth) -> [String] {
     let host = lane.settings.me.node.host
-    let observed = (driverProblems + [laneRegistration.problem].compactMap { $0 }).map { "\(host): \($0)" }
+    let observed = (driverProblems + [laneRegistration.problem, settingsFollower.problem].compactMap { $0 }).map {
+      "\(host): \($0)"
+    }
     return health.problems.map(\.summary) + observed + rejectedPeers + replicaSet.replicas.flatMap(replicaProblems)
   }
 

@@ -22,6 +22,9 @@ package enum ClusterSetting: UInt8, CaseIterable, Sendable {
   case idleSessionTimeout = 14
   case requireEncryption = 15
 
+  /// An election takes up to two timeouts, and must end before the lease of a primary datacenter does.
+  package static let electionTimeoutMax = Nanoseconds.seconds(2)
+
   package init?(name: String) {
     guard let setting = Self.allCases.first(where: { $0.name == name }) else { return nil }
     self = setting
@@ -90,8 +93,7 @@ package enum ClusterSetting: UInt8, CaseIterable, Sendable {
       value >= least.rawValue && value <= most.rawValue && value.isMultiple(of: unit.rawValue)
     }
     return switch domain {
-    // An election takes up to two timeouts, and must end before the lease of a primary datacenter does.
-    case .electionTimeout: isTime(from: .milliseconds(100), to: .seconds(2), unit: .milliseconds(1))
+    case .electionTimeout: isTime(from: .milliseconds(100), to: Self.electionTimeoutMax, unit: .milliseconds(1))
     case .replicas: value >= 1 && value <= UInt64(TableLimits.replicasMax)
     case .onOrOff: value <= 1
     case .deadAfter: isTime(from: .seconds(5))

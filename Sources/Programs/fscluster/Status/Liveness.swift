@@ -111,13 +111,16 @@ struct Liveness: Encodable, Equatable {
   }
 
   /// Diagnoses the nodes that the cluster reports as down, and returns the results by node name.
-  static func diagnose(_ nodes: [NodeList.Node], responders: [String], rejected: [String], directory: ClusterDirectory?) -> [String: Liveness] {
+  static func diagnose(_ nodes: [NodeList.Node], responders: [String], rejected: [String], directory: ClusterDirectory?)
+    -> [String: Liveness]
+  {
     let down = nodes.filter { $0.state == "down" }
     let probes = PortProbe.run(down.map { $0.hostAndPort })
     var results: [String: Liveness] = [:]
     for (node, probe) in zip(down, probes) {
       guard !rejected.contains(node.id) else {
-        results[node.id] = Liveness(state: .rejected, reason: "it runs on an old copy of its data directory, and must be rebuilt")
+        results[node.id] = Liveness(
+          state: .rejected, reason: "it runs on an old copy of its data directory, and must be rebuilt")
         continue
       }
       results[node.id] =

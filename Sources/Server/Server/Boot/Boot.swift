@@ -314,6 +314,7 @@ package enum Boot {
     (settings.scheme, settings.servesSQLTables) = (configuration.scheme, true)
     settings.supportedVersions = configuration.supportedVersions
     settings.raft.leases = configuration.leases
+    settings.raft.setElectionTimeout(configuration.electionTimeout)
     (settings.labels.datacenter, settings.labels.zone) = (configuration.datacenter, configuration.zone)
     (settings.labels.prefersLeading, settings.placement.balances) = (configuration.preferLeading, configuration.balance)
     settings.placement.databaseBytesMax = configuration.databaseShardSize

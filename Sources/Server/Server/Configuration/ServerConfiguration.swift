@@ -1,6 +1,7 @@
 import FSNode
 import FSPlacement
 import FSPrimitives
+import FSRaft
 import FSRing
 import FSTables
 
@@ -34,6 +35,8 @@ package struct ServerConfiguration: Sendable {
   /// The maximum number of concurrent connections from clients and peers.
   package var connections = 1024
   package var leases = true
+  /// If it is configured, the node uses no shorter one, whatever the cluster's setting is.
+  package var electionTimeout = RaftSettings.standardElectionTimeout
   /// Failure domains. The nodes of a zone may fail together, and so may the zones of a datacenter.
   package var datacenter = "default"
   package var zone = "default"
@@ -187,6 +190,7 @@ package struct ServerConfiguration: Sendable {
     case .catalogMemory: catalogMemory = try parseSize(text)
     case .connections: connections = try parseCount(text, in: 16...65_536)
     case .leases: leases = try parseSwitch(text)
+    case .electionTimeout: electionTimeout = Nanoseconds(try ClusterSetting.electionTimeout.parse(text))
     case .datacenter: datacenter = try parseLabel(text)
     case .zone: zone = try parseLabel(text)
     case .preferLeading: preferLeading = try parseSwitch(text)
@@ -442,6 +446,7 @@ extension ServerConfiguration {
     case .catalogMemory: formatSize(MemoryBudget(self, lanes: cores).catalogs)
     case .connections: String(connections)
     case .leases: leases ? "on" : "off"
+    case .electionTimeout: ClusterSetting.electionTimeout.format(electionTimeout.rawValue)
     case .datacenter: formatText(datacenter)
     case .zone: formatText(zone)
     case .preferLeading: preferLeading ? "on" : "off"

@@ -6,6 +6,7 @@ package enum Setting: String, CaseIterable, Sendable {
     connections, leases
   case catalogMemory = "catalog-memory"
   case sessionLanes = "session-lanes"
+  case electionTimeout = "election-timeout"
   case busyPoll = "busy-poll"
   case historyRetention = "history-retention"
   case transactionIdleTimeout = "transaction-idle-timeout"

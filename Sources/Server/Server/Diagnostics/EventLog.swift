@@ -88,7 +88,7 @@ extension Notice {
   var eventKind: EventKind? {
     switch self {
     case .checkpointBegan, .checkpointFinished, .compacted, .scrubFinished: nil
-    case .becameLeader, .leaderChanged, .steppedDown, .transferringLeadership: .leader
+    case .becameLeader, .leaderChanged, .steppedDown, .transferringLeadership, .electionsFailing: .leader
     case .removed, .becamePlaceholder, .logDiscarded, .split, .lanesInUse: .shard
     case .job: .job
     case .undecodable, .peerOutdated, .clusterVersionRaised, .settingChanged: .peer

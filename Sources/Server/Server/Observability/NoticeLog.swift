@@ -102,6 +102,7 @@ struct NoticeLog {
       log.warning(
         "a cluster setting overrides the node's configuration",
         metadata: ["setting": "\(setting.name)", "value": "\(value)", "configured": "\(own)"])
+    case .electionsFailing: log.warning("elections keep failing; using the longest election timeout for a minute")
     case .clusterVersionRaised(let version):
       log.info("the cluster version was raised", metadata: ["cluster_version": "\(version)"])
     case .linkWorkerFailed(let node, let reason):

@@ -25,7 +25,8 @@ final class ElectionTimeoutOperator: ScriptedClient {
   }
 
   func finish() {
-    wait(for: "every member uses the cluster's election timeout") {
+    // A node whose elections kept failing uses the longest timeout for a minute.
+    wait(for: "every member uses the cluster's election timeout", within: .seconds(90)) {
       guard let catalog = world.leader(of: Node.systemShard)?.node?.catalog else { return false }
       let timeout = catalog.clusterSettings[.electionTimeout] ?? RaftSettings.standardElectionTimeout.rawValue
       return world.members.allSatisfy { $0.node?.settings.raft.electionTimeoutMin.rawValue ?? timeout == timeout }

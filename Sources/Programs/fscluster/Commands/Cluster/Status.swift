@@ -54,7 +54,8 @@ struct Status: ParsableCommand {
     let (about, info, nodes, list) = (source.infoBody, source.info, source.listBody, source.list)
     let running = info.leader == nil ? nil : runningJobs(source.cluster)
     let warnings = WarningList.fetch(from: source.cluster, snapshotAgeSeconds: snapshotAgeSeconds)
-    let liveness = Liveness.diagnose(list.nodes, responders: source.responders, rejected: source.rejected, directory: directory)
+    let liveness = Liveness.diagnose(
+      list.nodes, responders: source.responders, rejected: source.rejected, directory: directory)
     let check = info.leader == nil ? nil : StoredCheck.fetch(from: source.cluster)
     let report = StatusReport(
       cluster: info, nodes: list.nodes, change: list.change, running: running, liveness: liveness, warnings: warnings,
