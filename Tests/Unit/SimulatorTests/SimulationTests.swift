@@ -44,7 +44,9 @@ import Testing
     #expect(result.counters.restarts >= 3)
   }
 
-  @Test(arguments: ["old-copy-returns", "clones-start", "two-cut-from-each-other", "damaged-log", "leader-removes-itself"])
+  @Test(arguments: [
+    "old-copy-returns", "clones-start", "two-cut-from-each-other", "damaged-log", "leader-removes-itself",
+  ])
   func theBeginningOfAScenarioPasses(name: String) throws {
     var options = SimulationOptions(seed: 8)
     (options.duration, options.operationsMin) = (.seconds(15), 50)

@@ -81,7 +81,7 @@ class ClusterSettings(SettingsCase):
         self.assertNotIn("cluster", {entry["source"] for entry in json.loads(self.fscluster("settings", "--json"))})
 
         config = pathlib.Path(cluster.path, "n1/wrong.yaml")
-        config.write_text(config.with_name("config.yaml").read_text() + "election-timeout: 1s\n")
+        config.write_text(config.with_name("config.yaml").read_text() + "replicas: 3\n")
         self.assertIn("fscluster settings set", subprocess.run([FILESTORED, "--check", "--config", config], capture_output=True, text=True).stderr)
 
         with postgres.connect(cluster) as connection:
@@ -119,6 +119,35 @@ class ClusterSettings(SettingsCase):
         cluster.wait(lambda: term_after_pause(1) == 0, "a pause of one second causes no election")
         self.fscluster("settings", "set", "election-timeout", "100ms")
         cluster.wait(lambda: term_after_pause(0.25) > 0, "a pause shorter than the default timeout causes an election", pause=0.5)
+
+    def test_a_node_can_insist_on_a_longer_election_timeout(self):
+        self.start({1: "election-timeout: 1s"})
+        self.fscluster("settings", "set", "election-timeout", "500ms")
+        self.assertEqual([self.setting("election-timeout", node) for node in (1, 2)], [("1s", "node"), ("500ms", "cluster")])
+        self.fscluster("settings", "set", "election-timeout", "2s")
+        self.assertEqual(self.setting("election-timeout", 1), ("2s", "cluster"))
+
+    @marks.full
+    def test_an_election_timeout_below_the_round_trip_can_be_taken_back(self):
+        self.start(dict.fromkeys((1, 2, 3), "faults: on"))
+        cluster = self.cluster
+
+        def change(value):
+            return cluster.call("PUT", "/v1/settings/election-timeout", {"value": value}, {"fs-timeout-ms": "10000"}).status < 300
+
+        def set_delay(delay):
+            for node in (1, 2, 3):
+                cluster.wait(lambda: cluster.call("PUT", "/v1/faults", {"network_delay": delay}, node=node).status < 300, "the delay is set")
+
+        cluster.wait(lambda: change("2s"), "the timeout is long")
+        set_delay("200ms")
+        # The change can depose the leader before it has replied.
+        cluster.wait(lambda: change("100ms") or "value=100ms" in cluster.log_end(1, 1000), "the timeout is short")
+        cluster.wait(lambda: any("elections keep failing" in cluster.log_end(node, 1000) for node in (1, 2, 3)), "the nodes notice")
+        cluster.wait(lambda: change("1900ms"), "the timeout is taken back")
+        set_delay("0ms")
+        for node in (1, 2, 3):
+            cluster.wait(lambda: self.setting("election-timeout", node) == ("1900ms", "cluster"), f"n{node} uses the new value")
 
 
 class JoiningAnEncryptedCluster(SettingsCase):

@@ -214,6 +214,28 @@ class CachedTables(Case):
         self.assertEqual(phases("insert into sales values (-1, null)"), 2)
 
 
+class WithoutLeases(Case):
+    """Only n2 has `leases: off`. n3 shows that the same statements would get leases."""
+
+    SETTINGS = {2: {"FILESTORED_LEASES": "off"}}
+
+    def test_the_node_holds_no_lease_that_other_nodes_grant(self):
+        other = self.connect(3)
+        other.execute("set enable_result_cache = off")
+
+        def use(statement, metric):
+            for _ in range(50):
+                for connection in self.sql, other:
+                    connection.execute(statement.format(next(self.ids)))
+            return self.metric(metric, nodes=(3,)) >= 50
+
+        for statement, metric in (
+                ("select price from products where id = 1", "leased_reads"), ("insert into sales values ({}, 1)", "table_cache_references")):
+            self.cluster.wait(lambda: use(statement, metric), f"n3 has {metric}")
+            with self.subTest(metric):
+                self.assertEqual(self.metric(metric), 0)
+
+
 class LargerTable(Case):
     PRODUCTS = 100_000
 

@@ -128,6 +128,32 @@ import struct FSTables.VersionRange
     #expect(time >= milliseconds / 2 && time <= 2 * milliseconds + 20)
   }
 
+  private func timeouts(_ world: Harness) -> [Nanoseconds] {
+    world.machines.map(\.node.settings.raft.electionTimeoutMin)
+  }
+
+  /// As on a slow network, every leader is deposed before it has a reply.
+  @Test func failingElectionsLengthenTheTimeoutForAMinute() throws {
+    let world = try makeWorld()
+    try set(.electionTimeout, "100ms", world)
+    world.interceptor = { _, payload in
+      try Harness.dropping(from: payload) { if case .appendReply = $0.body { true } else { false } }
+    }
+    world.pass(.seconds(10))
+    #expect(timeouts(world).allSatisfy { $0 == .seconds(2) })
+    #expect(world.machines[0].node.ownStatus().limits.contains { $0.contains("elections kept failing") })
+    world.interceptor = nil
+    world.pass(.seconds(60))
+    #expect(timeouts(world).allSatisfy { $0 == .milliseconds(100) })
+  }
+
+  @Test func aLostQuorumDoesNotLengthenTheTimeout() throws {
+    let world = try makeWorld()
+    world.isolated = [1, 2, 3]
+    world.pass(.seconds(10))
+    #expect(timeouts(world).allSatisfy { $0 == RaftSettings.standardElectionTimeout })
+  }
+
   /// Returns the error with which the cluster rejects n4.
   private func join(_ protection: StorageProtection, _ world: Harness, restarting: StorageProtection? = nil) throws
     -> ErrorCode?

@@ -87,6 +87,57 @@ import Testing
     #expect(reply?.status == 200)
   }
 
+  /// Starts a process of the follower that opens its own links. Those of the other nodes stay as they are.
+  private func startUnnoticed(on files: MemoryFiles) throws -> Harness.Machine {
+    let identity = world.machines[follower].identity
+    let node = try Harness.open(files, identity, of: 3, nonce: 1000, now: world.now)
+    let machine = Harness.Machine(identity: identity, files: files, node: node)
+    world.machines.append(machine)
+    world.settle()
+    for peer in [leader, world.machines[other]] { world.deliver(machine, .linkOpened(peer.identity.node)) }
+    return machine
+  }
+
+  @Test(arguments: [false, true]) func aCloneDoesNotDisplaceItsRunningOriginal(hasMissedAWrite: Bool) throws {
+    try put(1)
+    let original = world.machines[follower]
+    let copy = original.files.copied()
+    if hasMissedAWrite { try put(2) }
+    let clone = try startUnnoticed(on: copy)
+    world.pass(.seconds(1))
+    #expect(clone.node.isRejected && original.node.failure == nil)
+    #expect(leader.node.clonedPeers + world.machines[other].node.clonedPeers != [])
+    try put(3)
+    #expect(original.node.rows.appliedIndex == leader.node.rows.appliedIndex)
+  }
+
+  /// After a loss of power, no packet closes the links to the old process.
+  @Test func aRestartIsAcceptedEvenIfNoLinkHasClosed() throws {
+    try put(1)
+    let restarted = try startUnnoticed(on: world.machines[follower].files.copied())
+    world.machines.removeLast()
+    world.machines[follower] = restarted
+    world.pass(.seconds(5))
+    try put(2)
+    #expect(restarted.node.failure == nil && restarted.node.rows.appliedIndex == leader.node.rows.appliedIndex)
+    #expect(!leader.node.ownStatus().limits.contains { $0.contains("rejected") })
+  }
+
+  @Test func thePeersReportAnOldCopyUntilTheOriginalReturns() throws {
+    let original = world.machines[follower].files
+    let backup = original.copied()
+    try put(1)
+    try restore(backup)
+    func reportCount() -> Int {
+      [leader, world.machines[other]].flatMap { $0.node.ownStatus().limits }.count {
+        $0.contains("runs on an old copy")
+      }
+    }
+    #expect(reportCount() > 0)
+    try restore(original)
+    #expect(reportCount() == 0)
+  }
+
   @Test func aMovedDirectoryAndUnobservedRestartsAreNotFenced() throws {
     try put(1)
     world.isolated = [UInt32(follower + 1)]

@@ -118,6 +118,15 @@ import Testing
     #expect(counts.requests == requests + 1)
   }
 
+  @Test func aFollowerWithLeasesOffTakesNone() {
+    follower.node.lane.settings.raft.leases = false
+    for _ in 0..<5 {
+      world.pass(.milliseconds(6))
+      #expect(hasValue(1, world.request(follower, Harness.get)))
+      #expect(!follower.node.rows.raft.hasFollowerLease(at: follower.node.lane.now))
+    }
+  }
+
   @Test func aWriteWaitsForTheLeaseOfAFollowerThatIsCutOff() {
     acquireLease()
     world.isolated = [follower.identity.node.rawValue]

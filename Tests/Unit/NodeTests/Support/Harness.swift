@@ -328,6 +328,12 @@ final class Harness {
       let delivered = (try? interceptor?(to, payload)) ?? payload
       deliver(target, .received(from: machine.identity.node, payload: delivered))
     }
+    // A further machine with the same number is a clone, to which no link leads.
+    for (to, payload) in effects.directReplies where !isCut(machine.identity.node, to) {
+      for clone in machines.filter({ $0.identity.node == to }).dropFirst() {
+        deliver(clone, .received(from: machine.identity.node, payload: payload))
+      }
+    }
     for (id, reply) in effects.replies { machine.replies.append((id.rawValue, reply)) }
     for query in effects.diagnosticQueries {
       deliver(machine, .diagnosticAnswered(query, Reply(outcome: .text, body: Array("\(machine.identity.node)".utf8))))
