@@ -29,6 +29,8 @@ package enum NodeEvent {
   indirect case directoryChanged(NodeDirectory)
   /// Another lane of this node has failed, which takes the whole node out of service.
   case siblingFailed(NodeFault)
+  /// Another lane of this node has reported `Notice.electionsFailing`. Only lane 0 votes, and so sees every election.
+  case siblingSawElectionsFail
   case requested(Request)
   /// An SQL session has ended, and has no request in progress.
   case sessionClosed(SessionID)
@@ -78,6 +80,9 @@ package enum NodeEvent {
 package struct NodeEffects {
   /// Each payload is sent as exactly one frame of the link.
   package var sends: [(to: NodeID, payload: [UInt8])] = []
+  /// Payloads for a peer's processes that have not been accepted. They go back on those processes' own connections, because the
+  /// link may lead to another process of the same name.
+  package var directReplies: [(to: NodeID, payload: [UInt8])] = []
   /// The messages for the other lanes of this node.
   package var laneSends: [LaneBatch] = []
   package var replies: [(id: RequestID, reply: Reply)] = []
@@ -114,7 +119,7 @@ package struct NodeEffects {
       sends.isEmpty && replies.isEmpty && sessionReplies.isEmpty && sqlTableRequests.isEmpty
       && diagnosticQueries.isEmpty && failoverSends.isEmpty && laneSends.isEmpty
       && linkSends.isEmpty && journal.isEmpty && checkpoint.isEmpty && pageReads.isEmpty && scrubReads.isEmpty
-      && peerMemory == nil && failed == nil && !drained && notices.isEmpty && spans.isEmpty
+      && peerMemory == nil && failed == nil && !drained && notices.isEmpty && spans.isEmpty && directReplies.isEmpty
     return !isEmpty
   }
 }
@@ -154,12 +159,14 @@ package enum Notice: Equatable, Sendable {
   case clockJumped(seconds: Int64)
   /// The value in effect has changed. `overrides` is what the node's own configuration says, if that no longer counts.
   case settingChanged(ClusterSetting, value: String, overrides: String?)
+  /// The system shard's elections keep failing, so the lane uses the longest election timeout for a while.
+  case electionsFailing
   case checkpointBegan
   /// `shards` counts the shards whose records the checkpoint rewrote.
   case checkpointFinished(shards: Int, pages: Int)
   case checkpointFailed(String)
   case undecodable(from: NodeID, String)
-  /// The peer runs on a stale copy of its data directory, and its messages are ignored.
+  /// The peer runs on a stale copy or a clone of its data directory, and its messages are ignored.
   case peerOutdated(NodeID)
   /// The cluster has lost its majority and continues with these nodes.
   case recoveryBegan(Generation, survivors: [NodeID])

@@ -45,7 +45,8 @@ struct Filestored: ParsableCommand {
   @Option(help: "Memory for the definitions and statistics of all SQL databases, such as 256MiB.")
   var catalogMemory: String?
   @Option(help: "Maximum number of client connections.") var connections: String?
-  @Option(help: "Serve reads under the leader lease: on or off.") var leases: String?
+  @Option(help: "Serve reads under leases, which need a clock that never stops: on or off.") var leases: String?
+  @Option(help: "Election timeout, such as 2s. It overrides a shorter one of the cluster.") var electionTimeout: String?
   @Option(help: "How long the event loop polls before sleeping under load, such as 200us, or off.")
   var busyPoll: String?
   @Option(help: "How long old row versions are retained, such as 15m.") var historyRetention: String?
@@ -117,7 +118,7 @@ struct Filestored: ParsableCommand {
       (.databaseShardSize, databaseShardSize),
       (.transactionTimeout, transactionTimeout), (.transactionSize, transactionSize), (.slowStatement, slowStatement),
       (.autoAnalyze, autoAnalyze), (.idleInTransactionSessionTimeout, idleInTransactionSessionTimeout),
-      (.idleSessionTimeout, idleSessionTimeout), (.allowPlaintext, allowPlaintext),
+      (.idleSessionTimeout, idleSessionTimeout), (.allowPlaintext, allowPlaintext), (.electionTimeout, electionTimeout),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

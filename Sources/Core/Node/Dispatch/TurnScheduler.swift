@@ -184,6 +184,7 @@ final class TurnScheduler {
       peerDispatcher.forwardAudit.runWhenDue()
       peerDispatcher.clocks.sendWhenDue()
       peerDispatcher.reviewDetours()
+      settingsFollower.reviewElections()
     }
     while let replica = replicaSet.takeDue() {
       // Usually the replica has been active since the timer was set, so its deadline is now later.

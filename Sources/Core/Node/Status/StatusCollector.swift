@@ -28,6 +28,7 @@ final class StatusCollector {
   private let spaceBudget: SpaceBudget
   private let peerSet: PeerSet
   private let peerRelay: PeerRelay
+  private let staleDisks: StaleDiskGuard
   private let router: RequestRouter
   private let scrubber: Scrubber
   private let placementAdvisor: PlacementAdvisor
@@ -35,6 +36,7 @@ final class StatusCollector {
   private let quorumRecovery: QuorumRecovery
   private let linkRunner: LinkRunner
   private let laneRegistration: LaneRegistration
+  private let settingsFollower: SettingsFollower
 
   private(set) var statusRounds: [StatusRound] = []
   private var statusSequence: UInt64 = 0
@@ -44,10 +46,11 @@ final class StatusCollector {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, peerRelay: PeerRelay,
-    router: RequestRouter,
+    staleDisks: StaleDiskGuard, router: RequestRouter,
     scrubber: Scrubber, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner, quorumRecovery: QuorumRecovery,
-    linkRunner: LinkRunner, laneRegistration: LaneRegistration
+    linkRunner: LinkRunner, laneRegistration: LaneRegistration, settingsFollower: SettingsFollower
   ) {
+    self.settingsFollower = settingsFollower
     self.linkRunner = linkRunner
     self.laneRegistration = laneRegistration
     self.lane = lane
@@ -55,6 +58,7 @@ final class StatusCollector {
     self.spaceBudget = spaceBudget
     self.peerSet = peerSet
     self.peerRelay = peerRelay
+    self.staleDisks = staleDisks
     self.router = router
     self.scrubber = scrubber
     self.placementAdvisor = placementAdvisor
@@ -159,8 +163,19 @@ final class StatusCollector {
   /// Describes the problems that currently affect this node.
   private func currentProblems(_ health: NodeHealth) -> [String] {
     let host = lane.settings.me.node.host
-    let observed = (driverProblems + [laneRegistration.problem].compactMap { $0 }).map { "\(host): \($0)" }
-    return health.problems.map(\.summary) + observed + replicaSet.replicas.flatMap(replicaProblems)
+    let observed = (driverProblems + [laneRegistration.problem, settingsFollower.problem].compactMap { $0 }).map {
+      "\(host): \($0)"
+    }
+    return health.problems.map(\.summary) + observed + rejectedPeers + replicaSet.replicas.flatMap(replicaProblems)
+  }
+
+  /// A node that has been rejected cannot report that itself, because its peers ignore it.
+  private var rejectedPeers: [String] {
+    guard lane.settings.me.node.isHost, lane.fault == nil else { return [] }
+    let (cloned, outdated) = staleDisks.rejections
+    let clones = cloned.map { HealthProblem.clone(node: $0.description) }
+    let oldCopies = outdated.map { HealthProblem.oldCopy(node: $0.description) }
+    return (clones + oldCopies).map { "\($0.summary). \($0.remedy)" }
   }
 
   /// Describes the replica's problems: lagging followers, lost data, corruption and snapshot transfers.
