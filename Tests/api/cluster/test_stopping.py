@@ -1,6 +1,8 @@
 """What the clients of a node see when it stops or is cut off from the quorum. Tests/sql/applications/test_restarts.py adds a real pool."""
 
 import concurrent.futures
+import http.client
+import json
 import select
 import unittest
 
@@ -9,6 +11,7 @@ import psycopg
 import marks
 import postgres
 from client import Database, retrying
+from test_changes import Feed
 
 
 class Case(unittest.TestCase):
@@ -103,6 +106,25 @@ class NodeWithoutQuorum(Case):
         self.rows.call("PUT", "/v1/faults", {"drop_from": ""})
         self.cluster.wait(lambda: "quorum restored" in self.cluster.log_end(1, 1000), "n1 is back")
         self.begin(2).execute("commit")
+
+    def test_watches_end_with_the_quorum(self):
+        # The node spreads the connections over its two lanes.
+        watches = [Feed(self.rows.via(1), "table=t", "/v1/watch") for _ in range(4)]
+        for watch in watches:
+            self.addCleanup(watch.close)
+            next(iter(watch))
+        self.rows.call("PUT", "/v1/faults", {"drop_from": "n2,n3"})
+        for watch in watches:
+            with self.assertRaises(http.client.IncompleteRead) as caught:
+                watch.response.read()
+            problem = json.loads(caught.exception.partial.partition(b"error: ")[2])
+            self.assertEqual(problem["code"], "no-quorum")
+            self.assertIn("cannot reach a quorum", problem["detail"])
+        response = self.cluster.call("GET", "/v1/watch?table=t")
+        self.assertEqual(response.code, "no-quorum")
+        self.assertIn("cannot reach a quorum", response.json["detail"])
+        self.rows.call("PUT", "/v1/faults", {"drop_from": ""})
+        self.cluster.wait(lambda: self.cluster.call("GET", "/v1/watch?table=t&follow=false").status == 200, "n1 serves watches again")
 
     def test_a_node_that_hears_a_majority_but_no_leader_ends_its_sessions(self):
         idle = self.connect()

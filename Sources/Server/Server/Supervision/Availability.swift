@@ -35,6 +35,13 @@ package final class Availability {
     return isQuorumLost && !node.knowsSystemLeader ? "the node cannot reach a quorum" : nil
   }
 
+  /// Why the node can serve no watch of keys, or nil. It then rejects new watches, and ends the open ones.
+  var obstacleToWatches: Problem? {
+    if let problem = endOfService { return problem }
+    guard let obstacle = obstacleToSessions else { return nil }
+    return Problem(.noQuorum, "The watch cannot be served here, because \(obstacle). Use another node.")
+  }
+
   /// Whether a new session would report that it can write.
   package var acceptsWrites: Bool { !node.rejectsClientWrites }
 

@@ -49,6 +49,7 @@ final class HealthMonitor {
     guard lifecycle.phase != .opening else { return }
     observeDisk()
     reviewSessions(at: now)
+    clients.keyWatches.endUnservedWatches()
     guard lanes.isFirst, node.failure == nil, !hasLoggedRemoval else { return }
     quorumMonitor.observe(leader: node.leader, electionTimeout: electionTimeout, at: now, log: log.recording(.quorum))
     let isLost = quorumMonitor.isLost
@@ -56,6 +57,7 @@ final class HealthMonitor {
     lanes.runInAll {
       $0.clients.availability.isQuorumLost = isLost
       $0.clients.sql.endUnservedSessions()
+      $0.clients.keyWatches.endUnservedWatches()
     }
   }
 

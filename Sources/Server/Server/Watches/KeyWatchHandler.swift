@@ -56,7 +56,7 @@ final class KeyWatchHandler {
 
   private func rejection(of claimant: Claimant, isStorage: Bool) -> Problem? {
     if isStorage { return Problem(.invalidArgument, "Stored tables cannot be watched. Use GET /v1/changes.") }
-    return hub.obstacle(toWatcherOf: claimant) ?? availability.endOfService
+    return hub.obstacle(toWatcherOf: claimant) ?? availability.obstacleToWatches
   }
 
   /// Removes the replies to the hub's requests, and passes them to the hub. Returns whether there were any.
@@ -68,9 +68,14 @@ final class KeyWatchHandler {
     return true
   }
 
+  /// Ends the watches if this node cannot serve them, so that their clients continue elsewhere.
+  func endUnservedWatches() {
+    if let problem = availability.obstacleToWatches { hub.endAll(problem) }
+  }
+
   /// Call at `hub.nextDeadline`, and when the node begins to stop.
   @inline(never) func serve() {
-    if let problem = availability.endOfService { hub.endAll(problem) }
+    endUnservedWatches()
     for request in hub.advance(at: clock.now) {
       // This renews the lease, so that the page does not wait for the policy.
       if request.operation.scope?.user != nil { _ = access.lease.isValid(at: clock.now) }
