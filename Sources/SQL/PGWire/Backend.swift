@@ -100,7 +100,8 @@ package final class Backend {
       try reportReady(session)
       try session.payingForTransients { while try serveMessage(session) {} }
     } catch {
-      let fatal = host.interruption == .terminated ? .terminated : SQLError(error).with(severity: .fatal)
+      let cause = host.interruption == .terminated ? stream.terminationError ?? .terminated : SQLError(error)
+      let fatal = cause.with(severity: .fatal)
       output.report(fatal, abbreviates: fatal.textBytes > Self.unchargedReportBytesMax)
       if !isOutputCut { _ = stream.write(output.bytes) }
     }

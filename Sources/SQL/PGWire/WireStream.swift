@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLSession
+import FSSQLTypes
 
 /// An authenticated connection, as its session sees it.
 package protocol WireStream: AnyObject {
@@ -21,12 +22,15 @@ package protocol WireStream: AnyObject {
   /// Accepts `WireInput.moveProposed`. Blocks until the session runs in another lane, and returns that lane's engine. Returns nil
   /// if the session stays.
   func changeLane() -> SQLEngine?
+  /// The error for the client of a terminated session. Nil if an administrator has terminated it.
+  var terminationError: SQLError? { get }
 }
 
 extension WireStream {
   /// The defaults are for a session whose traps are not contained, and that nobody cancels.
   package func reportedOutcome() {}
   package func beginIdle() {}
+  package var terminationError: SQLError? { nil }
 
   /// The default is for a stream without backpressure.
   package func write(_ bytes: ArraySlice<UInt8>, until deadline: Instant) -> Int? {

@@ -69,6 +69,13 @@ class Case(unittest.TestCase):
         return done.stdout
 
 
+class Credentials(Case):
+    def test_a_session_learns_that_its_token_has_expired(self):
+        session = self.connect(password=cluster.make_token("admin", seconds=8))
+        with self.assertRaisesRegex(psycopg.OperationalError, "because its token is no longer valid"):
+            session.execute("select pg_sleep(120)")
+
+
 class IdleTimeouts(Case):
     def test_a_transaction_that_is_idle_for_too_long_is_rolled_back(self):
         self.admin.execute("create table forgotten (id integer primary key, v integer); insert into forgotten values (1, 0)")

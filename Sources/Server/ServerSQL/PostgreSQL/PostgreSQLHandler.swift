@@ -437,10 +437,14 @@ final class PostgreSQLHandler {
     guard let fiber = state.fiber else { return }
     // This renews the lease for the next call.
     if !connection.cachedToken.isAdministrator { _ = access.lease.isValid(at: now) }
+    if let problem = credentialsProblem(state.user, state, connection) {
+      let kind = if case .certificate = state.credentials { "client certificate" } else { "token" }
+      let message = "terminating connection because its \(kind) is no longer valid"
+      return fiber.terminate(reporting: SQLError(.adminShutdown, message, detail: problem))
+    }
     let role = access.lease.policy.role(named: state.user)
     guard
-      credentialsProblem(state.user, state, connection) != nil || role?.canLogIn != true
-        || role?.incarnation != state.incarnation
+      role?.canLogIn != true || role?.incarnation != state.incarnation
         || state.hasMoved && sql.shared.moved.isTerminated(fiber.key.processID)
     else { return }
     fiber.terminate(isDisconnected: false)

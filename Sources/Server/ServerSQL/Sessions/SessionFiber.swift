@@ -10,7 +10,7 @@ import Synchronization
 /// Connects the fiber of one SQL session to its node and its client.
 ///
 /// A lane stores input, replies and interruptions here, and wakes the fiber. The fiber calls the node and the client's handler
-/// itself, always on their lane's thread, so nothing here needs a lock.
+/// itself, always on their lane's thread, so only the cause of a termination needs a lock.
 ///
 /// The session uses up to two lanes (Docs/Decisions/0186). Its *home lane* has the client, and lists the session. Its *storage lane*
 /// has its transactions and its engine. If they differ, the session is a *guest* of the storage lane, and the fiber goes to whichever
@@ -70,6 +70,8 @@ final class SessionFiber: @unchecked Sendable {
   private var notifyClient: (Message) -> Void
   /// 0, or 1 after a cancel request, or 2 after termination.
   private let interruptionLevel = Atomic(0)
+  /// The home lane sets it while the fiber may be on a worker.
+  private let terminationCause = SessionMutex<SQLError?>(nil)
   private var generator = SystemRandomNumberGenerator()
 
   private var input = SessionInput()
@@ -291,6 +293,12 @@ final class SessionFiber: @unchecked Sendable {
     wakeForInterruption()
   }
 
+  /// Makes the session of a connection end, with this error as its last message.
+  func terminate(reporting error: SQLError) {
+    terminationCause.withLock { $0 = $0 ?? error }
+    terminate(isDisconnected: false)
+  }
+
   // MARK: - Called by the storage lane
 
   func deliver(_ reply: SessionReply, in lane: LaneID) {
@@ -450,6 +458,8 @@ extension SessionFiber: SessionLane {
 }
 
 extension SessionFiber: WireStream {
+  var terminationError: SQLError? { terminationCause.withLock { $0 } }
+
   func read(into buffer: UnsafeMutableRawBufferPointer, until deadline: Instant?) -> WireInput {
     fiber.on(home.lane) {
       while input.isEmpty, !isTerminated {
