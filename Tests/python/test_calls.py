@@ -4,6 +4,8 @@ import asyncio
 import contextlib
 import dataclasses
 import os
+import pathlib
+import shutil
 import subprocess
 import sys
 import threading
@@ -11,12 +13,13 @@ import unittest
 from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Any
+from unittest import mock
 from uuid import UUID
 
 import filestore
 from cluster import Cluster, free_ports
 from filestore import Change, Check, Checkpoint, Column, Delete, DeleteRange, Dropped, Increment, Insert, Patch, Put
-from fixture import PAIR, WAIT_TIMEOUT, ROOT, ClusterCase, python_in
+from fixture import PAIR, WAIT_TIMEOUT, ROOT, ClusterCase, Relay, python_in
 
 EXAMPLES = ROOT / "Docs/examples/python"
 
@@ -202,6 +205,42 @@ class Calls(ClusterCase):
         foreign = filestore.Certificate(*self.cluster.make_certificate("foreign", other)[:2])
         for changes in ({"authority": other[0]}, {"identity": foreign}):
             self.assertRaises(filestore.ConfigurationError, self.connect(**changes).sql, "select 1")
+
+    def test_a_new_connection_uses_the_present_certificate_files(self):
+        authority = pathlib.Path(self.cluster.directory, "followed.pem")
+        other, _ = self.cluster.make_authority("former")
+        shutil.copy(other, authority)
+        self.client.sql("create role renewed login")
+        identity = filestore.Certificate(*self.cluster.make_certificate("followed-client")[:2])
+        relay, configuration = self.relayed(authority=authority, identity=identity)
+        client = self.enterContext(filestore.Client(configuration))
+
+        def user_of_new_connection():
+            relay.cut()
+            return client.sql("select current_user", once=True).rows[0][0]
+
+        self.assertRaises(filestore.ConfigurationError, user_of_new_connection)
+        shutil.copy(self.configuration.authority, authority)
+        self.assertEqual(user_of_new_connection(), "admin")
+        certificate, key, _ = self.cluster.make_certificate("renewed", user="renewed")
+        shutil.copy(certificate, identity.certificate)
+        # The key does not match yet.
+        self.assertEqual(user_of_new_connection(), "admin")
+        shutil.copy(key, identity.key)
+        self.assertEqual(user_of_new_connection(), "renewed")
+
+    def test_a_watch_leaves_a_node_that_does_not_respond_to_a_ping(self):
+        table = self.create("pinged")
+        relay = self.enterContext(contextlib.closing(Relay(self.cluster.ports[:1])))
+        events = self.connect(endpoints=[*relay.endpoints, self.address(2)], routes_to_leaders=False).table("pinged").watch()
+        next(events)
+        relay.is_muted = True
+        table.put(1, {"v": 1})
+        # Without pings, only the limit on silence could end the wait.
+        with mock.patch("filestore._watches._SILENCE_MAX", 3600):
+            change = self.in_background(next, (event for event in events if isinstance(event, filestore.Change)))
+            self.addCleanup(relay.cut)
+            self.assertEqual(change.result(40).key, 1)
 
     def test_an_unreachable_node_is_passed_over(self):
         dead = f"127.0.0.1:{free_ports(1)[0]}"

@@ -70,12 +70,13 @@ package final class ChangeStream {
   /// A node sends a checkpoint every second, and a page times out after 30 s.
   private static let silenceMilliseconds: UInt32 = 10_000
   private static let snapshotSilenceMilliseconds: UInt32 = 35_000
-  /// An idle watch gets a checkpoint only every 10 s.
+  /// An idle watch gets a checkpoint only every 10 s. Pings find a failed node sooner, unless a proxy responds to them.
   private static let watchSilenceMilliseconds: UInt32 = 35_000
 
   package init(_ configuration: ClientConfiguration, _ options: Options) throws(FileStoreError) {
     do throws(ClientError) { client = try Client(configuration) } catch { throw FileStoreError(error) }
     self.options = options
+    client.pingsSilentNodes = options.selection != nil
   }
 
   /// Returns the lines that have arrived, after waiting at most 20 ms for some. Returns nil at the end of the

@@ -59,6 +59,8 @@ package final class Client {
   private var waiting: [Exchange] = []
   private var sweptAt = Instant.zero
   private var isListeningForWakeUp = false
+  /// Whether a connection that has requests is closed if its node does not respond to a ping.
+  var pingsSilentNodes = false
 
   package init(_ configuration: ClientConfiguration) throws(ClientError) {
     guard !configuration.endpoints.isEmpty else { throw .configuration("no endpoints are configured") }
@@ -142,6 +144,7 @@ package final class Client {
     for completion in completions { take(completion, now) }
     for connection in connections.values { drainEvents(connection, now) }
     if now >= sweptAt + Client.tick {
+      if pingsSilentNodes { pingSilentNodes(after: now - sweptAt, now) }
       sweptAt = now
       sweep(now)
     }
@@ -429,6 +432,16 @@ package final class Client {
     guard let endpoint = address.flatMap(routes.index) else { return nil }
     if case .responded(let response) = outcome, response.endpoint == endpoint { return nil }
     return endpoint
+  }
+
+  private func pingSilentNodes(after interval: Nanoseconds, _ now: Instant) {
+    for connection in connections.values where connection.state == .open && !connection.exchanges.isEmpty {
+      switch connection.silence.advance(by: interval) {
+      case .wait: break
+      case .ping: connection.http.http2.ping()
+      case .giveUp: end(connection, "the node did not respond to a ping", now)
+      }
+    }
   }
 
   /// Handles expired deadlines.

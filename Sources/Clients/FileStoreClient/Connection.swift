@@ -36,6 +36,7 @@ final class Connection {
   var exchanges: [StreamHandle: Exchange] = [:]
   /// The time of the last data received from the node.
   var heardAt: Instant
+  var silence = SilenceTimer()
   /// Whether the server accepts no new requests on this connection.
   var isDraining = false
 
@@ -108,6 +109,7 @@ final class Connection {
       receive(ring)
     case .receive:
       heardAt = now
+      silence = SilenceTimer()
       guard completion.result > 0 else {
         http.inputEnded()
         return nil

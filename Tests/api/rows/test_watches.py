@@ -311,6 +311,29 @@ class KeyWatches(TransactionCase):
             lines = map(json.loads, subprocess.run(command + options, capture_output=True, check=True, timeout=60).stdout.splitlines())
             self.assertEqual([line["key"] for line in lines if "op" in line], keys)
 
+    @marks.full
+    def test_fscluster_leaves_a_node_that_is_frozen(self):
+        table = self.database.create(self.name)
+        # n1 leads the table.
+        endpoints = ",".join(self.cluster.url(node, "") for node in (3, 1))
+        access = ["--endpoints", endpoints, "--ca", f"{self.cluster.path}/ca/nodes.pem", "--token", self.cluster.token]
+        command = [FSCLUSTER, "watch", self.name, "--key", "1", *access]
+        watch = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE, bufsize=0))
+        self.addCleanup(watch.kill)
+        watch.stdout.readline()
+        self.cluster.pause(3)
+        try:
+            # Without pings, the client waits for 35 s.
+            deadline = time.monotonic() + 30
+            retrying(table.via(1).put, 1, 1)
+            line = {}
+            while "op" not in line:
+                self.assertTrue(select.select([watch.stdout], [], [], max(0, deadline - time.monotonic()))[0], "the change arrives")
+                line = json.loads(watch.stdout.readline())
+        finally:
+            self.cluster.resume(3)
+            self.cluster.wait_ready()
+
     def test_fscluster_prints_equal_rows_of_a_table_without_a_key(self):
         self.admin.execute(f"create table {self.name} (v int)")
         start = self.watch().start

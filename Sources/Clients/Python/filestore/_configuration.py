@@ -1,7 +1,9 @@
 """The settings of a client."""
 
 import base64
+import contextlib
 import os
+import pathlib
 import ssl
 import urllib.parse
 from collections.abc import Callable, Mapping, Sequence
@@ -140,7 +142,40 @@ def check_timeout(name: str, seconds: float) -> float:
     return seconds
 
 
-def tls_context(configuration: Configuration) -> ssl.SSLContext | None:
+class TLSFiles:
+    """Follows the files of the CA, the certificate and the key, so that a client survives a renewal and a rotation of the CA.
+
+    Creating it raises `ConfigurationError` if they are invalid.
+    """
+
+    def __init__(self, configuration: Configuration) -> None:
+        self._configuration = configuration
+        self._contents = self._read()
+        self._context = _tls_context(configuration)
+        self.is_secure = self._context is not None
+
+    def current_context(self) -> ssl.SSLContext | None:
+        """Returns the context for a new connection, or None for plain text. While the files are unusable, it is the previous one."""
+        contents = self._read()
+        if contents != self._contents:
+            with contextlib.suppress(ConfigurationError):
+                self._context = _tls_context(self._configuration)
+                self._contents = contents
+        return self._context
+
+    def _read(self) -> list[bytes] | None:
+        """Returns None if a file cannot be read."""
+        identity = self._configuration.identity
+        paths = [self._configuration.authority]
+        if isinstance(identity, Certificate):
+            paths += [identity.certificate, identity.key]
+        try:
+            return [pathlib.Path(path).read_bytes() for path in paths if path is not None]
+        except OSError:
+            return None
+
+
+def _tls_context(configuration: Configuration) -> ssl.SSLContext | None:
     """Returns None if all endpoints use plain text."""
     identity = configuration.identity
     is_plain = [address.startswith("http://") for address in configuration.endpoints]

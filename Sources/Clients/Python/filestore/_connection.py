@@ -24,6 +24,9 @@ _STREAM_WINDOW = 1 << 20
 _CONNECTION_WINDOW = 1 << 24
 _STREAMS_MAX = 128
 _STREAM_ID_MAX = (1 << 31) - 1
+# The seconds of silence after which a node gets a ping, and after which it counts as failed.
+_PING_AFTER = 2
+_FAILED_AFTER = 5
 
 
 class _Session(h2.connection.H2Connection):
@@ -97,6 +100,8 @@ class Connection(asyncio.Protocol):
         self.reads = 0
         """The number of times that data has arrived. It shows whether the node has been silent."""
         self.closed = asyncio.Event()
+        self.has_missed_ping = False
+        self._silent_seconds = 0
         self._session = _Session(h2.config.H2Configuration(validate_outbound_headers=False, normalize_inbound_headers=False))
         settings: dict[Any, int] = {
             h2.settings.SettingCodes.ENABLE_PUSH: 0,
@@ -156,6 +161,22 @@ class Connection(asyncio.Protocol):
             self._flush()
         return stream
 
+    def start_pinging(self) -> None:
+        """From now on, closes the connection if it has streams and the node does not respond to a ping."""
+        asyncio.get_running_loop().call_later(1, self._check_silence)
+
+    def _check_silence(self) -> None:
+        # Counting the calls instead of the time keeps a pause of this process from counting against the node.
+        self._silent_seconds = self._silent_seconds + 1 if self._streams else 0
+        if self._silent_seconds == _PING_AFTER:
+            self._session.ping(bytes(8))
+            self._flush()
+        elif self._silent_seconds == _FAILED_AFTER:
+            self.has_missed_ping = True
+            self.abort("the node did not respond to a ping")
+        if self._transport:
+            self.start_pinging()
+
     def abort(self, reason: str) -> None:
         """Closes the connection. Its requests count as lost."""
         self._is_draining = True
@@ -197,6 +218,7 @@ class Connection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         self.reads += 1
+        self._silent_seconds = 0
         try:
             events = self._session.receive_data(data)
         except h2.exceptions.ProtocolError as error:

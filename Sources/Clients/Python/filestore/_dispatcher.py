@@ -32,14 +32,14 @@ class Dispatcher:
         endpoints = _configuration.parse_endpoints(configuration)
         for name in ("timeout", "attempt_timeout", "connect_timeout"):
             _configuration.check_timeout(name, getattr(configuration, name))
-        tls = _configuration.tls_context(configuration)
-        self._scheme = "https" if tls else "http"
+        tls = _configuration.TLSFiles(configuration)
+        self._scheme = "https" if tls.is_secure else "http"
         self._authorization = _configuration.authorization(configuration.identity)
         scope = {"fs-database": configuration.database, "fs-schema": configuration.schema}
         self._scope = [(name, quote(value)) for name, value in scope.items() if value is not None]
         self._calls = Pool(tls, configuration.connect_timeout)
         # A node rejects reads on a connection that has unread responses, as that of a slow watcher does.
-        self._streams = Pool(tls, configuration.connect_timeout)
+        self._streams = Pool(tls, configuration.connect_timeout, pings=True)
         self._router = Router(endpoints, configuration.routes_to_leaders, self._calls, self.send)
         self._slots = _retries.WriteSlots()
         self._writers = asyncio.Semaphore(_WRITES_MAX)
@@ -69,6 +69,10 @@ class Dispatcher:
     def report_silence(self, stream: Stream) -> None:
         """Makes the next request avoid the node of a stream that has stopped sending."""
         stream.connection.abort("the node has stopped sending")
+        self.avoid_node(stream)
+
+    def avoid_node(self, stream: Stream) -> None:
+        """Makes the next request avoid the node of a stream."""
         self._router.avoid(stream.connection.endpoint)
 
     async def close(self) -> None:

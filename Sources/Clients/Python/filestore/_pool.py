@@ -1,9 +1,8 @@
 """The open connections of a client."""
 
 import asyncio
-import ssl
 
-from ._configuration import Endpoint
+from ._configuration import Endpoint, TLSFiles
 from ._connection import Connection
 from ._messages import NotSent
 
@@ -14,7 +13,8 @@ class Pool:
     No request waits for a stream, so requests that wait for a lock cannot hold up the transaction that has it.
     """
 
-    def __init__(self, tls: ssl.SSLContext | None, connect_timeout: float) -> None:
+    def __init__(self, tls: TLSFiles, connect_timeout: float, *, pings: bool = False) -> None:
+        self._pings = pings
         self._tls = tls
         self._connect_timeout = connect_timeout
         self._connections: dict[tuple[Endpoint, int | None], list[Connection]] = {}
@@ -63,7 +63,7 @@ class Pool:
     async def _open(self, endpoint: Endpoint, lane: int | None) -> NotSent | None:
         key = (endpoint, lane)
         try:
-            connection = await Connection.open(endpoint, lane, self._tls, self._connect_timeout)
+            connection = await Connection.open(endpoint, lane, self._tls.current_context(), self._connect_timeout)
         except NotSent as failure:
             return failure
         finally:
@@ -71,5 +71,7 @@ class Pool:
         if not connection.has_free_stream:
             connection.abort("it accepts no requests")
             return NotSent(f"{endpoint}: the node accepts no requests")
+        if self._pings:
+            connection.start_pinging()
         self._connections[key] = [known for known in self._connections.get(key, []) if not known.closed.is_set()] + [connection]
         return None

@@ -20,7 +20,8 @@ from ._messages import AttemptFailure, Lost, Request, Safety
 
 Row = TypeVar("Row")
 
-# An idle watch gets a checkpoint every 10 s, and a node aborts a watch whose shard is unavailable for 30 s.
+# An idle watch gets a checkpoint every 10 s, and a node aborts a watch whose shard is unavailable for 30 s. Pings find a failed
+# node much sooner, unless a proxy responds to them.
 _SILENCE_MAX = 45.0
 _OPERATIONS: dict[str, Literal["insert", "update", "delete", "snapshot"]] = {
     "c": "insert", "u": "update", "d": "delete", "r": "snapshot",
@@ -210,14 +211,15 @@ class _LineReader:
             self._dispatcher.report_silence(self._stream)
             raise Lost(f"{self._stream.connection.endpoint}: the node sent nothing for {_SILENCE_MAX:.0f} s") from None
         except Lost:
-            self._raise_final_error()
+            problem = self._final_problem()
+            if problem and problem.retry == "never":
+                raise Rejected(problem) from None
+            if self._stream.connection.has_missed_ping or problem and problem.is_node_specific:
+                self._dispatcher.avoid_node(self._stream)
             raise
         self._buffer += data
         return bool(data)
 
-    def _raise_final_error(self) -> None:
-        """Raises the error with which the node has aborted the stream, unless another node may continue."""
-        if self._buffer.startswith(b"error: "):
-            problem = Problem.parse(500, bytes(self._buffer.removeprefix(b"error: ")))
-            if problem.retry == "never":
-                raise Rejected(problem)
+    def _final_problem(self) -> Problem | None:
+        """Returns the error with which the node has aborted the stream, if it has sent one."""
+        return Problem.parse(500, bytes(self._buffer.removeprefix(b"error: "))) if self._buffer.startswith(b"error: ") else None

@@ -141,6 +141,11 @@ package final class HTTP2ClientSession {
     slab.give(slot)
   }
 
+  /// Queues a PING, to which a server that is alive responds. No event follows.
+  package func ping() {
+    if failure == nil { nghttp2_submit_ping(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), nil) }
+  }
+
   /// The number of open requests and unreleased responses.
   package var openRequests: Int { slab.used }
 
