@@ -52,4 +52,67 @@ import Testing
       #expect(try await lock.holder() == nil)
     }
   }
+
+  @Test func waitersAreServedInOrderWithTenRequestsEach() async throws {
+    try await withCluster { _, client in
+      let lock = client.store.lock("queue")
+      let served = Locked<[Int]>([])
+      let count = 48
+      let waiters = try await lock.whileHeld(timeToLive: .seconds(3_600)) { _ in
+        var waiters: [Task<Void, any Error>] = []
+        for number in 0..<count {
+          let waiter = Task {
+            try await lock.whileHeld(timeToLive: .seconds(3_600)) { _ in served.withLock { $0.append(number) } }
+          }
+          waiters.append(waiter)
+          // The holder and each waiter look for their predecessors.
+          try await eventually {
+            client.calls.count(where: { $0.operation == "scan" && $0.table == "locks" }) > number + 1
+          }
+        }
+        return waiters
+      }
+      for waiter in waiters { try await waiter.value }
+      #expect(served.withLock { $0 } == Array(0..<count))
+      // Watches are not reported, but at most one follows each scan.
+      let calls = client.calls.filter { $0.table != "counters" }
+      #expect(calls.count + calls.count(where: { $0.operation == "scan" }) <= 10 * (count + 1))
+    }
+  }
+
+  @Test func aWaiterOutlastsAMoveOfTheTable() async throws {
+    try await withCluster { _, client in
+      let lock = client.store.lock("moved")
+      let seen = Locked<[String?]>([])
+      let (first, waiter, observer) = try await lock.whileHeld(value: "ann", timeToLive: .seconds(600)) { token in
+        let waiter = Task { try await lock.whileHeld(value: "bob", timeToLive: .seconds(600)) { $0 } }
+        let observer = Task {
+          try await lock.observe { holder in
+            seen.withLock { $0.append(holder) }
+            return holder == "ann"
+          }
+        }
+        try await eventually {
+          seen.withLock { !$0.isEmpty }
+            && client.calls.count(where: { $0.operation == "scan" && $0.table == "locks" }) > 1
+        }
+        _ = try await client.store.sql("alter table locks set (colocation = 'elsewhere')")
+        return (token, waiter, observer)
+      }
+      #expect(try await waiter.value > first)
+      try await observer.value
+      #expect(seen.withLock { $0.count } == 2)
+    }
+  }
+
+  @Test func theDeletionOfItsRowCancelsTheHolder() async throws {
+    try await withCluster { _, client in
+      _ = await #expect(throws: FileStore.LeaseLost.self) {
+        try await client.store.lock("broken").whileHeld(timeToLive: .seconds(6)) { _ in
+          try await client.store.table("locks", of: CounterRow.self).delete("broken")
+          try await Task.sleep(for: .seconds(300))
+        }
+      }
+    }
+  }
 }

@@ -61,7 +61,7 @@ extension FileStore {
     }
   }
 
-  /// Thrown if a lease has ended, or could not be renewed in time, while its work was running.
+  /// Thrown if a lease has ended, or could not be renewed in time, while its work was running. A lock also throws it if its row is gone.
   public struct LeaseLost: Error, Equatable, Sendable {
     public let id: UInt64
   }

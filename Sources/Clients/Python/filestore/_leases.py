@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import sys
 import time
 from collections.abc import AsyncIterator
 
@@ -10,6 +11,18 @@ from ._dispatcher import Dispatcher
 from ._errors import FileStoreError, Rejected
 
 _RETRY_PAUSE = 0.05
+# The timers of asyncio stop while the machine is suspended, so a long sleep is divided into steps.
+_SLEEP_STEP = 1.0
+
+
+def _now() -> float:
+    """Returns the seconds on a monotonic clock that continues while the machine is suspended, as the lease's time does."""
+    if sys.platform == "linux":
+        return time.clock_gettime(time.CLOCK_BOOTTIME)
+    elif sys.platform == "darwin":
+        return time.clock_gettime(time.CLOCK_MONOTONIC)
+    else:
+        return time.monotonic()
 
 
 class AsyncLease:
@@ -33,7 +46,7 @@ class AsyncLease:
 
     async def renew(self, *, timeout: float | None = None) -> None:
         """Makes the lease last for its whole time from now. Raises `Rejected` with `lease-not-found` if it has ended."""
-        sent_at = time.monotonic()
+        sent_at = _now()
         try:
             state = _calls.read_lease(await self._dispatcher.send(_calls.renew_lease(self.id), timeout))
         except Rejected as error:
@@ -47,6 +60,10 @@ class AsyncLease:
         """Ends the lease, and returns once its rows are deleted. It does nothing if that has already happened."""
         self._lost.set()
         await _calls.unless("lease-not-found", self._dispatcher.send(_calls.revoke_lease(self.id), timeout))
+
+    def abandon(self) -> None:
+        """Treats the lease as lost, and stops its renewal in the background. Its rows stay until it expires or is revoked."""
+        self._lost.set()
 
     async def wait_until_lost(self, timeout: float | None = None) -> bool:
         """Waits until `is_alive` is false, for at most `timeout` seconds. Returns whether it is."""
@@ -70,13 +87,15 @@ class AsyncLease:
             self._lost.set()
 
     def _remaining(self) -> float:
-        return self._renewed_at + self.ttl - time.monotonic()
+        return self._renewed_at + self.ttl - _now()
 
     async def _sleep(self, seconds: float) -> bool:
         """Returns early if the lease is lost. The result is `is_alive`."""
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._lost.wait()
+        end = _now() + seconds
+        while self.is_alive and (rest := end - _now()) > 0:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(min(rest, _SLEEP_STEP)):
+                    await self._lost.wait()
         return self.is_alive
 
 
@@ -88,7 +107,7 @@ class Leases:
         self._renewing: set[asyncio.Task[None]] = set()
 
     async def grant(self, ttl: float) -> AsyncLease:
-        sent_at = time.monotonic()
+        sent_at = _now()
         return AsyncLease(self._dispatcher, _calls.read_lease(await self._dispatcher.send(_calls.grant_lease(ttl))), sent_at)
 
     @contextlib.asynccontextmanager
