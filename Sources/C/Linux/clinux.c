@@ -6,6 +6,7 @@
 #include <linux/fs.h>
 #include <malloc.h>
 #include <sched.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -17,6 +18,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/vfs.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 const int fs_sock_stream = SOCK_STREAM;
@@ -127,6 +129,34 @@ int fs_open(const char *path, int flags, unsigned mode) { return open(path, flag
 void fs_name_thread(const char *name) { prctl(PR_SET_NAME, name); }
 
 void fs_become_subreaper(void) { prctl(PR_SET_CHILD_SUBREAPER, 1UL); }
+
+int fs_spawn_dependent(char *const *arguments) {
+  // The child writes its errno here if it cannot execute the program.
+  int report[2];
+  if (pipe2(report, O_CLOEXEC) != 0) return -1;
+  pid_t parent = getpid();
+  pid_t child = fork();
+  int code = errno;
+  if (child == 0) {
+    prctl(PR_SET_PDEATHSIG, (unsigned long)SIGKILL);
+    if (getppid() != parent) _exit(127);
+    sigset_t none;
+    sigemptyset(&none);
+    signal(SIGPIPE, SIG_DFL);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    execvp(arguments[0], arguments);
+    code = errno;
+    _exit(write(report[1], &code, sizeof code) > 0 ? 127 : 126);
+  }
+  close(report[1]);
+  if (child > 0 && TEMP_FAILURE_RETRY(read(report[0], &code, sizeof code)) > 0) {
+    waitpid(child, NULL, 0);
+    child = -1;
+  }
+  close(report[0]);
+  errno = code;
+  return child;
+}
 
 int fs_lock_whole(int fd) {
   struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};

@@ -18,7 +18,7 @@ import FSPrimitives
 /// - Rows/, Export/, Shards/ and Transactions/: the parts of the commands that work on data.
 /// - Status/ and Diagnostics/: the status report, and the commands `doctor`, `top`, `profile` and `debug-bundle`.
 /// - Check/: the command `check`, and its stored result.
-/// - Locks/: the command `lock`.
+/// - Locks/: the commands `lock`, `locks` and `leases`.
 /// - Settings/: the commands for the cluster settings.
 /// - Datacenters/ and Upgrades/: the commands for a standby, a witness and a rolling upgrade.
 ///
@@ -45,6 +45,7 @@ struct Fscluster: ParsableCommand {
       DeleteCommand.self, DeleteRangeCommand.self, ScanCommand.self, SQLCommand.self,
       Import.self, Migrate.self,
       Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self, LockCommand.self,
+      LocksCommand.self, LeasesCommand.self, LockGuard.self,
       Users.self, Roles.self, Grant.self, Revoke.self, AuditCommand.self, Compliance.self,
       Bookmarks.self, Bookmarks.Deprecated.self,
       DatacenterCommand.self, Snapshots.self, TransactionsCommand.self, Leader.self,

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import json
+import os
 import re
 import signal
 import subprocess
@@ -389,6 +390,63 @@ class Leases(Case):
         self.assertEqual(holder.wait(), 1)
         self.assertEqual(holder.stdout.read(), "")
         self.assertIn("lost the lock", holder.stderr.read())
+
+    def test_killed_lock_takes_its_command_with_it(self):
+        # The output ends only with the last process.
+        script = "trap '' TERM; (setsid sh -c 'sleep 20; echo orphan' &); echo $PPID; sh -c 'sleep 20; echo child'; true"
+        for is_guard in (False, True):
+            with self.subTest(is_guard=is_guard):
+                holder = self.lock("--ttl", "60s", "--table", f"killed {is_guard}", "--", "sh", "-c", script)
+                guard = int(holder.stdout.readline())
+                os.kill(guard if is_guard else holder.pid, signal.SIGKILL)
+                self.assertEqual(holder.stdout.read(), "")
+
+    def test_lock_passes_a_signal_on_to_its_command(self):
+        holder = self.lock("--ttl", "60s", "--", "sh", "-c", "trap 'exit 9' TERM; echo started; while sleep 0.05; do :; done")
+        holder.stdout.readline()
+        holder.terminate()
+        self.assertEqual(holder.wait(), 9)
+
+    def test_deleted_row_ends_the_command_of_a_lock(self):
+        holder = self.lock("--ttl", "6s", "--", "sh", "-c", "echo started; sleep 20; echo finished")
+        holder.stdout.readline()
+        self.client.on("locks").row("DELETE", self.name)
+        self.assertEqual((holder.wait(), holder.stdout.read()), (1, ""))
+        self.assertIn("its row was deleted", holder.stderr.read())
+
+    def listed(self, kind):
+        return json.loads(self.cluster.run_fscluster(kind, "--json"))[kind]
+
+    def test_waiters_are_listed_and_served_in_order(self):
+        def own_lock():
+            return next(lock for lock in self.listed("locks") if lock["name"] == self.name)
+
+        holder = self.lock("--ttl", "600s", "--value", "holder")
+        holder.stdout.readline()
+        waiters = []
+        for number in range(6):
+            waiters.append(self.lock("--ttl", "600s", "--value", str(number), "--", "sh", "-c", "echo $FS_LOCK_ETAG"))
+            self.cluster.wait(lambda: len(own_lock()["waiters"]) == len(waiters), "the waiter is in the queue")
+        # A waiter that gives up does not hold up the others.
+        leaving = waiters.pop(2)
+        leaving.terminate()
+        self.assertEqual(leaving.wait(), 128 + signal.SIGTERM)
+        found = own_lock()
+        parties = [found["holder"], *found["waiters"]]
+        self.assertEqual([party["value"] for party in parties], ["holder", "0", "1", "3", "4", "5"])
+        self.assertEqual({(party["state"], party["owner"]) for party in parties}, {("active", "admin")})
+        self.assertRegex(self.cluster.run_fscluster("locks"), rf"{self.name} +waiter 3 +{parties[3]['lease']} +active +admin +3\n")
+        self.assertLessEqual({party["lease"] for party in parties}, {lease["id"] for lease in self.listed("leases")})
+        self.assertRegex(self.cluster.run_fscluster("leases"), rf"{parties[0]['lease']} +admin +active +600.0 s")
+
+        self.sql("alter table locks set (colocation = 'elsewhere')")
+        holder.kill()
+        self.cluster.run_fscluster("leases", "revoke", parties[0]["lease"])
+        etags = [int(waiter.stdout.readline()) for waiter in waiters]
+        self.assertEqual(etags, sorted(set(etags)))
+        with self.assertRaises(subprocess.CalledProcessError) as caught:
+            self.cluster.run_fscluster("leases", "revoke", parties[0]["lease"])
+        self.assertEqual(caught.exception.returncode, 4)
 
 
 class Failures(Case):

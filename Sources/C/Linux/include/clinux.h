@@ -55,6 +55,10 @@ int64_t fs_file_system_magic(const char *path);
 /// Makes this process the parent of those of its descendants whose own parent ends (PR_SET_CHILD_SUBREAPER).
 void fs_become_subreaper(void);
 
+/// Starts a program that gets SIGKILL when the calling thread ends (PR_SET_PDEATHSIG). `arguments` ends with a null pointer, and its
+/// first element is looked up in PATH. The program has no blocked signals, and SIGPIPE has its default action. A pid, or -1 and errno.
+int fs_spawn_dependent(char *const *arguments);
+
 /// signalfd(2) and eventfd(2), close-on-exec; `mask` is a sigset_t. A descriptor, or -1 and errno.
 int fs_signalfd(const void *mask);
 int fs_eventfd(void);

@@ -30,11 +30,13 @@ final class HeldLease {
     epoch = granted.epoch
   }
 
+  var nextRenewal: ContinuousClock.Instant { renewedAt + timeToLive / 3 }
+
   /// Returns false if the lease has ended. Throws if no node has renewed it within `timeout`.
   func renew(within timeout: Duration? = nil) throws(CommandError) -> Bool {
     let sentAt = ContinuousClock.now
     var request = ClientRequest(.post, "/v1/leases/\(id)/renew", isSafeToRetry: true)
-    if let timeout { request.timeoutMilliseconds = UInt32(max(1, min(timeout / .milliseconds(1), 30_000))) }
+    if let timeout { request.limitTime(to: timeout) }
     let response = try cluster.response(to: request)
     if let problem = response.problem {
       guard problem.code == "lease-not-found" else { throw Cluster.error(problem) }
@@ -50,5 +52,12 @@ final class HeldLease {
     var request = ClientRequest(.delete, "/v1/leases/\(id)", isSafeToRetry: true)
     request.timeoutMilliseconds = Self.revocationMilliseconds
     _ = try? cluster.response(to: request)
+  }
+}
+
+extension ClientRequest {
+  /// Shortens the time for all attempts, but not below a millisecond.
+  mutating func limitTime(to time: Duration) {
+    timeoutMilliseconds = UInt32(max(1, min(time / .milliseconds(1), Double(timeoutMilliseconds))))
   }
 }

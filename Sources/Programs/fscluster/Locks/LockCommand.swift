@@ -8,16 +8,18 @@ struct LockCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "lock", abstract: "Wait for a lock, and hold it while a command runs.",
     discussion: """
-      The lock is a row under a lease, which this command renews. COMMAND gets the fencing token in FS_LOCK_EPOCH and \
-      FS_LOCK_ETAG, and its exit code becomes that of fscluster. If the lease cannot be renewed, COMMAND gets SIGTERM, and \
-      SIGKILL before another holder can start. Without COMMAND, the token is printed, and the lock is held until \
-      SIGINT or SIGTERM.
+      The lock is a row under a lease, which this command renews. Waiters are served in their order of arrival. COMMAND \
+      gets the fencing token in FS_LOCK_EPOCH and FS_LOCK_ETAG, and its exit code becomes that of fscluster. If the lease \
+      cannot be renewed, COMMAND gets SIGTERM, and SIGKILL before another holder can start. It also gets SIGKILL if \
+      fscluster is killed, but not while fscluster is suspended. Without COMMAND, the token is printed, and the lock is \
+      held until SIGINT or SIGTERM.
 
       Example: fscluster lock nightly-report -- ./report.sh
       """)
 
   @Argument(help: "The name of the lock.") var name: String
-  @Option(help: ArgumentHelp("How long the lock outlasts a holder that has failed.", valueName: "time")) var ttl = "10s"
+  @Option(help: ArgumentHelp("How long the lock outlasts a holder or a waiter that has failed.", valueName: "time"))
+  var ttl = "10s"
   @Option(
     help: ArgumentHelp("Exit with 5 if the lock is still taken after this time; 0 does not wait.", valueName: "time"))
   var wait: String?
@@ -43,7 +45,7 @@ struct LockCommand: ParsableCommand {
     let code: Int32
     do {
       defer { lease.revoke() }
-      code = try LockHolder(name: name, token: token, lease: lease, signals: signals).hold(running: command)
+      code = try LockHolder(name: name, row: lock, token: token, lease: lease, signals: signals).hold(running: command)
     }
     if code != 0 { Self.exit(withError: ExitCode(code)) }
   }
@@ -53,20 +55,25 @@ struct LockCommand: ParsableCommand {
   ) throws(CommandError) -> (HeldLease, LockRow.Token) {
     while true {
       let lease = try HeldLease(lock.cluster, seconds: seconds)
+      // A lease that is left behind would hold up the queue until it expires.
       do throws(CommandError) {
-        if let token = try lock.acquire(under: lease, value: value) { return (lease, token) }
+        let token = try lock.acquire(under: lease, value: value) { () throws(CommandError) in
+          if let signal = signals.next(within: .zero) {
+            lease.revoke()
+            Self.exit(withError: ExitCode(128 + signal.number))
+          }
+          guard let deadline, deadline <= .now else { return }
+          throw CommandError(
+            outcome: .conditionFailed, message: "lock \(Pretty.printable(name)) is held by another client",
+            next:
+              "`\(AdvisedCommand("fscluster locks", options: [("--table", table)]))` shows its holder and its waiters.")
+        }
+        if let token { return (lease, token) }
       } catch {
         lease.revoke()
         throw error
       }
       lease.revoke()
-      try lock.waitUntilFree { () throws(CommandError) in
-        if let signal = signals.next(within: .zero) { Self.exit(withError: ExitCode(128 + signal.number)) }
-        guard let deadline, deadline <= .now else { return }
-        throw CommandError(
-          outcome: .conditionFailed, message: "lock \(Pretty.printable(name)) is held by another client",
-          next: "`\(AdvisedCommand("fscluster get", [table, "NAME"]))` shows its holder.")
-      }
     }
   }
 }

@@ -3,15 +3,15 @@ import Glibc
 
 /// Renews the lease of a lock that has been acquired, while a command runs or until a signal arrives.
 ///
-/// Invariant: unless this process is killed or suspended, all processes of a running command end before the lease can expire.
+/// Invariant: unless this process is suspended, all processes of a running command end before the lease can expire.
 struct LockHolder {
   let name: String
+  let row: LockRow
   let token: LockRow.Token
   let lease: HeldLease
   let signals: SignalQueue
 
   private static let retryPause = Duration.milliseconds(50)
-  private static let killPause = Duration.milliseconds(5)
 
   /// The command is asked to end after this time without a renewal, and killed shortly before the lease can expire.
   private var termination: ContinuousClock.Instant { lease.renewedAt + lease.timeToLive * 0.8 }
@@ -24,11 +24,12 @@ struct LockHolder {
     guard ContinuousClock.now < termination else { throw lose(nil, "its lease could not be renewed in time") }
     let child = try command.isEmpty ? nil : start(command)
     if child == nil { Console.out("acquired  epoch \(token.epoch)  etag \(token.etag)") }
-    var renewal = lease.renewedAt + lease.timeToLive / 3
+    var renewal = lease.nextRenewal
     while true {
       if let signal = signals.next(within: min(renewal, termination) - .now) {
         guard let child else { return 0 }
         child.reap()
+        if child.hasLostGuard { child.killAll() }
         if let code = child.exitCode { return code }
         if signal.number != SIGCHLD, !signal.isFromTerminal { child.forward(signal.number) }
       }
@@ -37,7 +38,10 @@ struct LockHolder {
       // A node that hangs must leave time for another one.
       let isAlive = try? lease.renew(within: min(lease.timeToLive / 5, termination - .now))
       guard isAlive != false else { throw lose(child, "its lease has ended") }
-      renewal = isAlive == nil ? .now + Self.retryPause : lease.renewedAt + lease.timeToLive / 3
+      renewal = isAlive == nil ? .now + Self.retryPause : lease.nextRenewal
+      if isAlive == true, row.isLost(by: lease, within: min(lease.timeToLive / 5, termination - .now)) {
+        throw lose(child, "its row was deleted or replaced")
+      }
     }
   }
 
@@ -46,10 +50,9 @@ struct LockHolder {
     let error = CommandError.failed(
       "lost the lock \(Pretty.printable(name)), because \(reason)", next: "Another client may hold it now.")
     guard let child else { return error }
-    child.signalAll(SIGTERM)
+    child.terminateAll()
     while child.reap(), ContinuousClock.now < killing { _ = signals.next(within: killing - .now) }
-    // A process can have started another one before it got the signal.
-    while child.signalAll(SIGKILL) { _ = signals.next(within: Self.killPause) }
+    child.killAll()
     return error
   }
 

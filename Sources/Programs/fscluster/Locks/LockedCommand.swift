@@ -1,70 +1,53 @@
 import FSAdmin
 import FSCLinux
-import FoundationEssentials
 import Glibc
 
 /// The command that runs under a lock, with all processes that it starts.
 ///
-/// The command stays in this process's group, so that a terminal or a supervisor treats both alike. Its processes are therefore found
-/// by their parents. This process adopts those whose parent has ended, so none of them leaves the tree.
+///     fscluster lock ── pipe ──► LockGuard ──► the command ──► its processes
+///
+/// All of them stay in one process group, so that a terminal or a supervisor treats them alike. Whichever of the first two is killed,
+/// the other one kills the rest.
 final class LockedCommand {
-  private let pid: pid_t
-  /// Nil until `reap` has found that the command's own process has ended. As in a shell, a signal counts as 128 plus its number.
-  private(set) var exitCode: Int32?
+  private let guardID: pid_t
+  /// The end of the pipe to which this process writes. It also keeps the other end open, so that a write never raises SIGPIPE.
+  private let pipeInput: Int32
+  private var guardEnding: ProcessTree.Ending?
 
-  /// Starts the command, whose first element is looked up in `PATH`.
+  /// Nil until `reap` has found that the guard has ended. The guard exits with the code of the command's own process.
+  var exitCode: Int32? { guardEnding?.exitCode }
+  /// Whether the guard was killed, and so has not waited for the command.
+  var hasLostGuard: Bool { guardEnding?.isBySignal == true }
+
+  /// Starts the command, whose first element is looked up in `PATH`. The guard inherits the blocked signals of the `SignalQueue`.
   init(_ command: [String]) throws(CommandError) {
     fs_become_subreaper()
-    var attributes = posix_spawnattr_t()
-    posix_spawnattr_init(&attributes)
-    defer { posix_spawnattr_destroy(&attributes) }
-    var set = sigset_t()
-    sigemptyset(&set)
-    posix_spawnattr_setsigmask(&attributes, &set)
-    sigaddset(&set, SIGPIPE)
-    posix_spawnattr_setsigdefault(&attributes, &set)
-    posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
-    let arguments: [UnsafeMutablePointer<CChar>?] = command.map { strdup($0) }
+    var ends: [Int32] = [0, 0]
+    guard pipe(&ends) == 0, fcntl(ends[1], F_SETFD, FD_CLOEXEC) == 0 else { throw .failed("too many open files") }
+    let words = ["fscluster", LockGuard.name, "--pipe=\(ends[0])", "--"] + command
+    let arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) }
     defer { for argument in arguments { free(argument) } }
     var child: pid_t = 0
-    let code = posix_spawnp(&child, command[0], nil, &attributes, arguments + [nil], environ)
-    guard code == 0 else {
-      throw .usage("cannot run \(Pretty.printable(command[0])): \(String(cString: strerror(code)))")
-    }
-    pid = child
+    let code = posix_spawn(&child, "/proc/self/exe", nil, nil, arguments + [nil], environ)
+    guard code == 0 else { throw .failed("cannot start a process: \(String(cString: strerror(code)))") }
+    guardID = child
+    pipeInput = ends[1]
   }
 
   /// Collects the processes that have ended, without waiting. Returns whether any is left.
   @discardableResult func reap() -> Bool {
-    while true {
-      var status: Int32 = 0
-      let ended = waitpid(-1, &status, WNOHANG)
-      guard ended > 0 else { return ended == 0 }
-      if ended == pid { exitCode = status & 0x7F == 0 ? (status >> 8) & 0xFF : 128 + (status & 0x7F) }
-    }
+    let (ending, hasChildren) = ProcessTree.reap(lookingFor: guardID)
+    guardEnding = guardEnding ?? ending
+    return hasChildren
   }
 
   /// Sends a signal to the command's own process.
-  func forward(_ signal: Int32) { kill(pid, signal) }
+  func forward(_ signal: Int32) { _ = write(pipeInput, [UInt8(signal)], 1) }
 
-  /// Sends a signal to all running processes. Returns whether any has got it; those of another user do not.
-  @discardableResult func signalAll(_ signal: Int32) -> Bool {
-    Self.descendants().count { kill($0, signal) == 0 } > 0
+  /// Sends SIGTERM to all processes. The guard does not pass it on.
+  func terminateAll() {
+    for pid in ProcessTree.descendants() { kill(pid, SIGTERM) }
   }
 
-  /// Parents come before their children. Zombies are left out.
-  private static func descendants() -> [pid_t] {
-    var children: [pid_t: [pid_t]] = [:]
-    for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? [] {
-      guard let pid = pid_t(name), let status = ProcessStatus(of: pid), status.isAlive else { continue }
-      children[status.parent, default: []].append(pid)
-    }
-    var found = [getpid()]
-    var position = 0
-    while position < found.count {
-      found += children.removeValue(forKey: found[position]) ?? []
-      position += 1
-    }
-    return Array(found.dropFirst())
-  }
+  func killAll() { ProcessTree.killAll() }
 }

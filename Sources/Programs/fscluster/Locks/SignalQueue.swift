@@ -10,7 +10,8 @@ struct SignalQueue {
     let isFromTerminal: Bool
   }
 
-  private let descriptor: Int32
+  /// It is readable while a signal is pending.
+  let descriptor: Int32
 
   /// The size of `signalfd_siginfo` in 32-bit words, of which the first is the signal and the third its origin.
   private static let recordWords = 32

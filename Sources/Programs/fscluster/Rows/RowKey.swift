@@ -9,6 +9,9 @@ import FSSchema
 struct RowKey {
   let values: [String]
 
+  /// The key of a table whose only key column is text.
+  init(text: String) { values = [text] }
+
   /// Reads one value from each argument: literally, or as a JSON scalar if `isJSON` is set.
   init(arguments: [String], isJSON: Bool) throws(CommandError) {
     values = try arguments.map { (argument) throws(CommandError) in
