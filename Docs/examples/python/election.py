@@ -35,7 +35,7 @@ def append(client: filestore.Client, token: FencingToken, entry: str) -> bool:
 
 
 def run_candidate(client: filestore.Client, name: str) -> FencingToken:
-    """Waits to become the leader, writes two entries, and resigns."""
+    """Waits in the queue of candidates to become the leader, writes two entries, and resigns."""
     with client.election("ledger").campaign(name) as leadership:
         for _ in range(2):
             if leadership.lease.is_alive:
