@@ -44,7 +44,9 @@ package struct NodeSettings: Sendable {
   /// How long replaced and deleted versions are retained, within `HistoryBudget`. The leader's value applies. Zero, which is for
   /// tests, retains none and must then be set on all nodes. Only read committed transactions work without the history.
   package var historyRetention = Nanoseconds.zero
-  /// How many stored tables are kept for that time after they were dropped, truncated or rewritten.
+  /// Whether the node's configuration leaves `historyRetention` at its default, which applies only from cluster version 4.
+  package var hasDefaultRetention = false
+  /// How many stored tables are kept for the retention after they were dropped, truncated or rewritten.
   package var retiredTablesMax = 0
   /// The period in which all data on disk is reread and verified. Zero disables scrubbing.
   package var scrubEvery = Nanoseconds.zero

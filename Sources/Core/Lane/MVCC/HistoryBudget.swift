@@ -32,6 +32,8 @@ package final class HistoryBudget {
   private static let retentionWhileShort = Nanoseconds.seconds(10)
   /// A snapshot is reported within this time, and is protected from then on.
   private static let retentionOverShare = Nanoseconds.seconds(1)
+  /// The default before cluster version 4.
+  private static let earlierDefault = Nanoseconds.seconds(10)
   private static let reviewInterval = Nanoseconds.milliseconds(500)
 
   package init(lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet) {
@@ -41,9 +43,18 @@ package final class HistoryBudget {
     self.peerSet = peerSet
   }
 
+  /// Before cluster version 4, the row API lets every reader of a table read all its versions, so the longer default waits for it.
+  private var wantedRetention: Nanoseconds {
+    let retention = lane.settings.historyRetention
+    guard lane.catalog.clusterVersion < .fourth, lane.settings.hasDefaultRetention, !lane.system.lacksState,
+      lane.catalog.clusterSettings[.historyRetention] == nil
+    else { return retention }
+    return min(retention, Self.earlierDefault)
+  }
+
   /// Returns the age from which a shard's old versions are collected now.
   func retention(of replica: Replica) -> Nanoseconds {
-    let wanted = lane.settings.historyRetention
+    let wanted = wantedRetention
     guard !spaceBudget.isShortOfPages(replica) else { return min(wanted, Self.retentionWhileShort) }
     reviewIfDue()
     guard replica.machine.totals.history.bytes <= shardBytesMax else { return min(wanted, Self.retentionOverShare) }

@@ -325,6 +325,7 @@ package enum Boot {
     settings.sqlIdleInTransactionTimeout = configuration.idleInTransactionSessionTimeout ?? .zero
     settings.sqlIdleTimeout = configuration.idleSessionTimeout ?? .zero
     settings.configured = configuration.portableSettings
+    settings.hasDefaultRetention = !settings.configured.contains { $0.name == Setting.historyRetention.rawValue }
     if configuration.allowPlaintext { settings.storage = .plaintextByChoice }
     if lane.encryption?.isSealing == true { settings.storage = .encrypted }
     settings.scrubEvery = configuration.scrubEvery

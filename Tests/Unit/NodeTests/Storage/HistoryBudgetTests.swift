@@ -104,6 +104,22 @@ import Testing
     #expect(retainedBytes(world) <= Self.share)
   }
 
+  @Test(arguments: [false, true])
+  func theDefaultRetentionWaitsForTheFourthVersion(isDefault: Bool) throws {
+    let world = try World(nodes: 1, replicas: 1, retention: Self.retention) { $0.hasDefaultRetention = isDefault }
+    func outlastsEarlierDefault() throws -> Bool {
+      let first = try put("first", in: "t", world)
+      _ = try put("second", in: "t", world)
+      world.harness.pass(.seconds(30))
+      return try isReadable("t", at: first, world)
+    }
+    let before = try outlastsEarlierDefault()
+    world.harness.finalize()
+    let after = try outlastsEarlierDefault()
+    #expect(before != isDefault)
+    #expect(after)
+  }
+
   @Test func aQuietShardRarelyWritesItsLog() throws {
     let world = try makeWorld()
     for text in ["first", "second"] { _ = try put(text, in: "t", world) }

@@ -140,6 +140,7 @@ final class Harness {
     var logBytesMax: UInt64 = 8 << 20
     var scrubEvery = Nanoseconds.zero
     var retiredTablesMax = 0
+    var hasDefaultRetention = false
     /// The size of the cache of applied Raft entries.
     var cacheBytesMax = RaftSettings().cacheBytesMax
     var appendBytesMax = RaftSettings().appendBytesMax
@@ -190,6 +191,7 @@ final class Harness {
     var settings = settings(identity.node.rawValue, of: count, limits)
     settings.historyRetention = retention
     settings.retiredTablesMax = resources.retiredTablesMax
+    settings.hasDefaultRetention = resources.hasDefaultRetention
     (settings.scrubEvery, settings.placement) = (resources.scrubEvery, resources.placement)
     settings.changes = resources.changes
     settings.transactions = resources.transactions
