@@ -195,7 +195,8 @@ class RowAPI(unittest.TestCase):
         client.on("quiet").put(1, 1)
         admin.execute("""
             reset search_path; create table plain (k bigint primary key, v bigint); create table emptied (like plain including all);
-            insert into emptied values (1, 1); grant select on typed, plain, quiet, emptied to reader, outsider""")
+            create table divided (like plain including all) partition by range (k);
+            insert into emptied values (1, 1); grant select on typed, plain, quiet, emptied, divided to reader, outsider""")
         admin.execute("insert into typed values (1, 1); insert into plain values (1, 1)")
         snapshot = last_commit()
         admin.execute("update typed set v = 2; update plain set v = 2; truncate emptied")
@@ -211,5 +212,6 @@ class RowAPI(unittest.TestCase):
             cluster.wait(lambda: read("outsider", table) == "forbidden", "the snapshot is older than 10 s", pause=0.5)
             self.assertEqual(read("reader", table), 1)
         self.assertEqual((read("outsider", "quiet"), read("outsider", "emptied")), (1, "forbidden"))
+        self.assertEqual(read("outsider", "divided"), "forbidden")
         snapshot = int(client.on("typed").put(1, 3).headers["etag"].strip('"')) - 1
         self.assertEqual(read("outsider", "typed"), 2)

@@ -34,6 +34,8 @@ package struct OldSnapshotGate {
   }
 
   private func areUnchanged(_ tables: [TableDescriptor], from start: Timestamp, to end: Timestamp) throws -> Bool {
+    // A partitioned table has no storage to compare.
+    guard !tables.contains(where: \.isPartitioned) else { return false }
     // The storage of a table that was truncated or dropped never changes again.
     if let catalog = try transaction.existingCatalogTable() {
       let latest = try node.perform(.getLatest(tables.map { catalog.key(.object($0.oid)) })).rows
