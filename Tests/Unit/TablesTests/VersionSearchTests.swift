@@ -154,6 +154,38 @@ import Testing
     #expect(check(since: Timestamp(now.rawValue - 1)) == .conflict(Conflict(.changed, key: row.key, committedAt: now)))
   }
 
+  /// The tombstones of the consumed rows fill over 50 leaves. Two rows are deleted after the snapshot.
+  @Test(arguments: [false, true]) func aScanOfAQueueSkipsItsOldTombstones(isDescending: Bool) throws {
+    let table = try makeTable(simple)
+    var shard = Shard(of: table, span: ShardSpan(), coolPercent: 0)
+    _ = shard.advance(0, retention: 1000)
+    func name(_ number: Int) -> String { "\(10_000 + number)" + String(repeating: "x", count: 200) }
+    let waiting = [1_000, 2_000, 3_000]
+    for number in 0..<4_000 {
+      _ = try shard.put(table, name(number), #"{"v":"job"}"#)
+      if !waiting.contains(number) { _ = try shard.delete(table, name(number)) }
+    }
+    let snapshot = Timestamp(shard.version)
+    for number in [1_000, 3_000] { _ = try shard.delete(table, name(number)) }
+    let id = TransactionID(begin: snapshot, coordinator: NodeID(1), user: "ada")
+    var keys: [[UInt8]] = []
+    var rest: KeyRange? = KeyRange(table, isDescending: isDescending)
+    let machine = shard.machine
+    shard.disk.cool()
+    let loads = shard.disk.loads
+    while let range = rest {
+      let request = ShardRequest(id, .scan(range, limit: 10, at: snapshot))
+      let response = shard.disk.read { (store) throws(PageMissing) in try machine.read(request, store: store) }
+      guard case .page(let rows, let covered) = response else { throw Rejection(.internal, "the scan was not served") }
+      keys += rows.map { $0.key }
+      rest = range.rest(after: covered)
+    }
+    let order: [Int] = isDescending ? [3_000, 2_000, 1_000] : waiting
+    let expected = order.map { (number: Int) -> [UInt8] in StateKey.rowPrefix(table.id) + bytes(name(number)) + [0, 1] }
+    #expect(keys == expected)
+    #expect(shard.disk.loads - loads <= 35)
+  }
+
   /// The next page of a scan starts just after the key of the last row, and so before that row's tombstones.
   @Test func aRangeAfterARowSkipsItsTombstones() throws {
     let row = try HotRow(cutsChains: false)

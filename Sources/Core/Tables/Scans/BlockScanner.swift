@@ -11,6 +11,9 @@ import FSStore
 /// - A row that was deleted after the snapshot is missing from the leaves. A second cursor runs ahead over the tombstones, and
 ///   stops at the next *candidate* for such a row. The leaves are read up to the candidate, and it is looked up unless it is in them.
 ///
+/// The head of a queue has the tombstones of the whole retention, and a recent snapshot needs hardly any of them. A scan that meets
+/// many such tombstones therefore takes its candidates from the tombstones by time instead, if few of those follow the snapshot.
+///
 /// The scanner knows nothing of intents. Its caller has checked that none can affect the range.
 struct BlockScanner {
   /// Whether the block gets stored values instead of rows.
@@ -28,11 +31,16 @@ struct BlockScanner {
   /// The last key that has been dealt with is in a leaf, or else it is a candidate.
   private var lastInLeaf: UnsafeRawBufferPointer?
   private var lastCandidate: [UInt8]?
+  /// The remaining candidates from the tombstones by time, the nearest one last. Nil while the tombstones by key are used.
+  private var recentCandidates: [[UInt8]]?
+  private var hasSearchedByTime = false
 
   /// The limit on the lookups of one request.
   static var requestLookupsMax: Int { 2_000 }
   /// A row becomes a candidate after this many tombstones that the snapshot does not need, which bounds the work of one search.
   private static var skippedTombstonesMax: Int { 128 }
+  /// The limit on the tombstones by time that a scan reads.
+  private static var recentTombstonesMax: Int { 256 }
   private static var readAheadLeavesMax: Int { 32 }
 
   /// The block must not be full.
@@ -221,6 +229,7 @@ struct BlockScanner {
 
   /// Returns the next key of the range that may belong to a row that was deleted after the snapshot.
   private mutating func nextCandidate(after previous: [UInt8]?) throws(PageMissing) -> [UInt8]? {
+    guard recentCandidates == nil else { return recentCandidates?.popLast() }
     let cursor: Cursor
     if let tombstones { cursor = tombstones } else { cursor = try snapshot.store.cursor(snapshot.shard) }
     tombstones = cursor
@@ -254,10 +263,48 @@ struct BlockScanner {
           continue leaves
         }
         if isAbove || !isNeeded && skipped == 1 { continue }
-        return [StateKey.rowKind] + row
+        let candidate: [UInt8] = [StateKey.rowKind] + row
+        guard !isNeeded, !hasSearchedByTime else { return candidate }
+        hasSearchedByTime = true
+        guard var recent = try candidatesByTime(after: previous, with: cursor) else { return candidate }
+        let nearest = recent.popLast()
+        recentCandidates = recent
+        return nearest
       }
       isOn = try cursor.skip(run)
     }
     return nil
+  }
+
+  /// Returns all further candidates, the nearest one last, or nil if the shard has too many tombstones after the snapshot. A tombstone
+  /// by time is never older than its tombstone by key. It moves `cursor`.
+  @inline(never) private func candidatesByTime(after previous: [UInt8]?, with cursor: Cursor)
+    throws(PageMissing) -> [[UInt8]]?
+  {
+    guard snapshot.version.rawValue < .max else { return [] }
+    var start: [UInt8] = [HistoryKey.deletionKind]
+    start.appendBigEndian(snapshot.version.rawValue + 1)
+    var isOn = try start.withBytes { (start) throws(PageMissing) in try cursor.seek(atOrAfter: start) }
+    var found: Set<[UInt8]> = []
+    var visited = 0
+    while isOn {
+      let kind = try cursor.key()[0]
+      guard kind == HistoryKey.deletionKind else { break }
+      visited += 1
+      guard visited <= Self.recentTombstonesMax else { return nil }
+      let value = try cursor.value()
+      // That of a late write has the key of the other tombstone instead of the row's.
+      let key: [UInt8] = HistoryKey.deleted(value)?.stateKey ?? Array(value)
+      if !key.lexicographicallyPrecedes(range.lower), key.lexicographicallyPrecedes(range.upper) { found.insert(key) }
+      isOn = try cursor.next()
+    }
+    let isAscending = isForward
+    func isNearer(_ one: [UInt8], than other: [UInt8]) -> Bool {
+      isAscending ? one.lexicographicallyPrecedes(other) : other.lexicographicallyPrecedes(one)
+    }
+    var further: [[UInt8]] = Array(found)
+    if let previous { further.removeAll { !isNearer(previous, than: $0) } }
+    further.sort { isNearer($1, than: $0) }
+    return further
   }
 }
