@@ -22,6 +22,8 @@ package final class DetachPolicy {
 
   /// The tables whose size is estimated for one report.
   private static let measuredMax = 32
+  /// A shard that really is too large cannot wait for a retention of days.
+  private static let retiredWaitMax = Nanoseconds.seconds(3_600)
 
   package init(lane: Lane, pageLoader: PageLoader, spaceBudget: SpaceBudget, activity: ShardActivity, peerSet: PeerSet)
   {
@@ -50,7 +52,7 @@ package final class DetachPolicy {
     }
     let table = largestTable(of: replica)
     guard isDatabase, lane.settings.placement.databaseBytesMax == nil else { return table }
-    guard let survey = replica.sizeSurvey, lane.now - survey.begunAt >= lane.settings.placement.oversizedFor else {
+    guard let survey = replica.sizeSurvey, lane.now - survey.begunAt >= oversizedFor else {
       return nil
     }
     return table
@@ -94,6 +96,15 @@ package final class DetachPolicy {
 
   /// The size of the rows at which an SQL database loses its largest table.
   package var databaseBytesMax: UInt64 { lane.settings.placement.databaseBytes(smallestNodeBytes: smallestNodeBytes) }
+
+  /// Retired storage counts with a database's rows until it expires, and must not make the database lose a table.
+  private var oversizedFor: Nanoseconds {
+    let settings = lane.settings
+    guard settings.retiredTablesMax > 0, lane.catalog.clusterVersion >= .fourth else {
+      return settings.placement.oversizedFor
+    }
+    return settings.placement.oversizedFor + min(settings.historyRetention, Self.retiredWaitMax)
+  }
 
   /// Any responsive node may have to take the shard. A node's space is the most that one of its lanes has reported.
   private var smallestNodeBytes: UInt64 {

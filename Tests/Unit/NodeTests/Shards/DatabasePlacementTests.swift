@@ -108,8 +108,9 @@ import Testing
 
 /// The size up to which an SQL database keeps its shard without a setting. The third node has 16 MiB for pages, and the others 48.
 @Suite struct DatabaseSizeTests {
-  private func world() throws -> ShardTests.World {
-    let world = try ShardTests.World(more: #","colocation":"sql.db""#) {
+  private func world(retention: Nanoseconds = .zero) throws -> ShardTests.World {
+    let world = try ShardTests.World(retention: retention, more: #","colocation":"sql.db""#) {
+      $0.retiredTablesMax = retention > .zero ? 10 : 0
       $0.placement.splitBytes = 100_000
       $0.placement.coolDown = .milliseconds(200)
       $0.placement.oversizedFor = .seconds(4)
@@ -134,6 +135,18 @@ import Testing
     let rows = Int(third) / 64_000
     #expect(try !isDetached(world, afterFilling: 0..<rows - 2))
     #expect(try !isDetached(world, afterFilling: rows - 2..<rows + 2), "a brief excess detaches nothing")
+    #expect(try isDetached(world, afterFilling: 0..<0))
+  }
+
+  @Test func anExcessMustOutlastRetiredStorage() throws {
+    let world = try world(retention: .seconds(6))
+    world.harness.finalize()
+    world.harness.pass(.seconds(1))
+    let rows = Int(world.harness.machines[2].node.detachPolicy.spaceBytes / 3) / 64_000
+    #expect(try !isDetached(world, afterFilling: 0..<rows - 2))
+    #expect(try !isDetached(world, afterFilling: rows - 2..<rows + 2))
+    #expect(try !isDetached(world, afterFilling: 0..<0))
+    #expect(try !isDetached(world, afterFilling: 0..<0))
     #expect(try isDetached(world, afterFilling: 0..<0))
   }
 }
