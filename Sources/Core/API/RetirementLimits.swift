@@ -9,8 +9,11 @@ package struct RetirementLimits: Equatable, Sendable {
     /// When this process learned of that.
     package var seenAt: Instant
     package var bytes: UInt64
+    /// The shards that exist only for this table.
+    package var shards: Int
 
-    package init(retiredAt: Timestamp, seenAt: Instant, bytes: UInt64) {
+    package init(retiredAt: Timestamp, seenAt: Instant, bytes: UInt64, shards: Int = 0) {
+      self.shards = shards
       self.retiredAt = retiredAt
       self.seenAt = seenAt
       self.bytes = bytes
@@ -22,6 +25,9 @@ package struct RetirementLimits: Equatable, Sendable {
   package var count: Int
   package var bytes: UInt64
 
+  /// Each shard is a Raft group, and counts against the cluster's limit. The table that reaches this number is still kept.
+  private static let shardsMax = 1_000
+
   package init(time: Nanoseconds = .zero, count: Int = 0, bytes: UInt64 = 0) {
     self.time = time
     self.count = count
@@ -32,9 +38,12 @@ package struct RetirementLimits: Equatable, Sendable {
   package func admitted(_ candidates: [Candidate], at now: Instant) -> [Bool] {
     var stays = [Bool](repeating: false, count: candidates.count)
     var left = self
+    var shards = 0
     for position in candidates.indices.sorted(by: { (candidates[$0].retiredAt, $0) > (candidates[$1].retiredAt, $1) }) {
       let candidate = candidates[position]
       guard now < candidate.seenAt + time, left.count > 0, candidate.bytes <= left.bytes else { continue }
+      guard candidate.shards == 0 || shards < Self.shardsMax else { continue }
+      shards += candidate.shards
       left.count -= 1
       left.bytes -= candidate.bytes
       stays[position] = true

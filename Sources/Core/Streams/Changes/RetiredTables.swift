@@ -43,7 +43,8 @@ package struct RetiredTables {
         kept.insert(table)
       }
       tables.append(table)
-      candidates.append(.init(retiredAt: droppedAt, seenAt: seenAt(table), bytes: bytes(of: table)))
+      let shards = catalog.shards(of: table).count
+      candidates.append(.init(retiredAt: droppedAt, seenAt: seenAt(table), bytes: bytes(of: table), shards: shards))
     }
     var limits = budget.retirementLimits()
     limits.count = min(limits.count, Self.countMax)

@@ -104,8 +104,12 @@ final class RetainedStorage {
     let tables: [Table] = kept.values.filter { !$0.isMeasured }.map { $0.stored }
     for start in stride(from: 0, to: tables.count, by: Self.tablesPerRequest) {
       let part = tables[start...].prefix(Self.tablesPerRequest)
-      guard let sizes = try? ClusterReport.sizes(ofTables: part.map { $0.id.rawValue }, node, notices) else { return }
-      for (table, bytes) in zip(part, sizes) {
+      let ids: [UInt32] = part.map { $0.id.rawValue }
+      guard let sizes = try? ClusterReport.shardSizes(ofTables: ids, node, notices) else { return }
+      for (table, shards) in zip(part, sizes) {
+        let bytes: Int64 = shards.reduce(0, +)
+        let hasOwnShards = node.directory.detachedTable(named: table.name) != nil
+        kept[table.name]?.candidate.shards = hasOwnShards ? shards.count : 0
         kept[table.name]?.candidate.bytes = UInt64(clamping: bytes)
         kept[table.name]?.isMeasured = true
       }

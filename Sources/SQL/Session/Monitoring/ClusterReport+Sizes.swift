@@ -6,6 +6,12 @@ extension ClusterReport {
   ///
   /// Throws 40001 if no replica of some shard replies.
   package static func sizes(ofTables tables: [UInt32], _ node: NodeClient, _ notices: Notices) throws -> [Int64] {
+    try shardSizes(ofTables: tables, node, notices).map { (sizes: [Int64]) -> Int64 in sizes.reduce(0, +) }
+  }
+
+  /// Like `sizes`, but returns for each table its bytes in each of its shards, in ascending order.
+  package static func shardSizes(ofTables tables: [UInt32], _ node: NodeClient, _ notices: Notices) throws -> [[Int64]]
+  {
     // Other replicas report the shards of an unreachable node, so it needs no warning.
     let report = try ClusterReport(
       .tableSizes, argument: DiagnosticRequest.argument(listing: tables), warns: false, node, notices)
@@ -18,6 +24,6 @@ extension ClusterReport {
     guard !largest.values.contains(-1) else {
       throw SQLError(.serializationFailure, "a shard has not reported its size")
     }
-    return tables.map { table in largest.filter { $0.key[0] == Int64(table) }.values.reduce(0, +) }
+    return tables.map { table in largest.filter { $0.key[0] == Int64(table) }.values.sorted() }
   }
 }

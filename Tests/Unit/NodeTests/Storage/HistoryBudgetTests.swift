@@ -76,6 +76,17 @@ import Testing
     #expect(admitted([(20, 60), (20, 101)]) == [true, false])
   }
 
+  @Test func retiredTablesAreBoundedByTheirShards() {
+    func admitted(_ shards: [Int]) -> [Bool] {
+      let candidates = shards.enumerated().map { position, count in
+        RetirementLimits.Candidate(retiredAt: Timestamp(UInt64(position + 1)), seenAt: .zero, bytes: 0, shards: count)
+      }
+      return RetirementLimits(time: .seconds(10), count: 10, bytes: 100).admitted(candidates, at: .zero)
+    }
+    #expect(admitted([0, 1, 600, 600]) == [true, false, true, true])
+    #expect(admitted([1, 2_000]) == [false, true])
+  }
+
   @Test func aBusyShardLosesItsOldestVersionsAndAQuietOneNone() throws {
     let world = try makeWorld()
     try create("quiet", in: world)
