@@ -204,6 +204,17 @@ class DamagedBackup(DamageCase):
                 self.assertEqual(self.site.sql(f"select * from u{number} order by k"), self.ROWS)
         self.site.fscluster("check")
 
+    def test_the_older_full_backup_can_have_a_table_that_was_dropped(self):
+        self.site.sql("create table dropped (k bigint primary key); insert into dropped values (1)")
+        self.site.sql("drop table dropped")
+        self.full = self.back_up(self.site)[0]["id"]
+        self.back_up(self.site, "--incremental")
+        self.damage()
+        target = Site(self)
+        self.assertIn("starting again from full backup", target.fscluster("restore", self.backups).stderr)
+        self.assertEqual(target.sql("select * from t order by k"), self.ROWS)
+        target.fscluster("check")
+
     def test_prune_keeps_the_last_good_backup(self):
         self.damage()
         self.site.cluster.wait(lambda: self.offline("prune", "--keep", "1s").returncode == 1, "prune has examined the damaged backup")

@@ -53,14 +53,14 @@ final class TableLoader {
       Console.note("resuming the restore after \(start.files) of \(Pretty.count(plan.files.count, "file"))")
     }
     var state = start
-    if state.tables == nil {
+    if state.tables != nil { try checkIdentity(of: tables, state) }
+    // After a fallback, the plan can have retained storage that the damaged full backup has left out.
+    if try state.tables == nil || self.ids(of: tables).count < tables.count {
       try create(tables)
       let ids = try ids(of: tables)
       state.tables = Self.fingerprint(ids)
       state.lastTable = ids.max()
       try marker.save(state)
-    } else {
-      try checkIdentity(of: tables, state)
     }
     let filter = ChangeFilter(plan)
     let targets = tables.map { SQLMetadata.includes(Name($0.name)) ? nil : BatchWriter.Target($0) }
