@@ -83,14 +83,20 @@ extension BackupArchive {
     package var problems: [BackupError] = []
   }
 
-  /// Finds the backups that are not needed to restore `time` or any later time.
+  /// How long after the newest backup the period that `prune` keeps can end.
+  private static let pruningLeadMicrosecondsMax: Int64 = 3_600_000_000
+
+  /// Finds the backups that are not needed to restore the last `microseconds`. That period ends at most an hour after the newest
+  /// backup, because this machine's clock may be ahead.
   ///
-  /// These are the ones before the newest intact full backup that is not after `time`. If there are any, all files of that full backup
+  /// These are the ones before the newest intact full backup that precedes the period. If there are any, all files of that full backup
   /// are read first.
-  package func pruning(before time: Int64) throws -> Pruning {
+  package func pruning(keeping microseconds: Int64) throws -> Pruning {
     let entries = try entries()
     guard entries.contains(where: \.isComplete) else { throw BackupError.noBackups(location: storage.location) }
-    let timeline = Timeline([], now: BackupPoint.currentTime)
+    let now = BackupPoint.currentTime
+    let timeline = Timeline([], now: now)
+    let time = try min(now, newestTime(in: entries, timeline) + Self.pruningLeadMicrosecondsMax) - microseconds
     var candidates: [Manifest] = []
     for entry in entries where entry.isComplete {
       do throws(BackupError) {
@@ -112,5 +118,16 @@ extension BackupArchive {
       }
     }
     return pruning
+  }
+
+  /// Returns the time of the newest backup that has a readable manifest and a plausible time, or 0 if there is none.
+  private func newestTime(in entries: [Entry], _ timeline: Timeline) throws -> Int64 {
+    for entry in entries.reversed() where entry.isComplete {
+      do throws(BackupError) {
+        let manifest = try manifest(entry.id)
+        if timeline.isPlausible(manifest.through) { return manifest.through.time }
+      } catch { guard error.isDamage else { throw error } }
+    }
+    return 0
   }
 }

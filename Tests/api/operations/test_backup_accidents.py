@@ -2,6 +2,7 @@
 
 import datetime
 import json
+import os
 import pathlib
 import shutil
 import struct
@@ -15,6 +16,7 @@ from client import Client, Connections, Problem, retrying
 from cluster import FSCLUSTER, Cluster, free_ports
 from test_backup import flipped, replaced
 from test_changes import Feed
+from wall_clocks import WallClocks
 
 # Adds the seconds in the file OFFSET_FILE to the wall clock.
 SHIFTED_CLOCK = r"""
@@ -214,6 +216,13 @@ class DamagedBackup(DamageCase):
         self.assertIn("starting again from full backup", target.fscluster("restore", self.backups).stderr)
         self.assertEqual(target.sql("select * from t order by k"), self.ROWS)
         target.fscluster("check")
+
+    def test_prune_does_not_believe_a_clock_that_is_ahead(self):
+        clocks = WallClocks(self.addCleanup)
+        environment = {**os.environ, **clocks.variables(1)}
+        clocks.set(1, 365 * 86_400)
+        output = subprocess.check_output([FSCLUSTER, "backup", "prune", self.backups, "--keep", "30d", "--json"], env=environment, timeout=300)
+        self.assertEqual(json.loads(output)["removed"], 0)
 
     def test_prune_keeps_the_last_good_backup(self):
         self.damage()

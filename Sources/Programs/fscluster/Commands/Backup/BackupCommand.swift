@@ -223,9 +223,9 @@ struct BackupCommand: ParsableCommand {
 
     func run() throws {
       try BackupError.reporting {
-        let start = Int64(Date().timeIntervalSince1970 * 1e6) - Int64(try seconds(keep, of: "--keep")) * 1_000_000
+        let microseconds = Int64(try seconds(keep, of: "--keep")) * 1_000_000
         let archive = try backups.open()
-        let pruning = try archive.pruning(before: start)
+        let pruning = try archive.pruning(keeping: microseconds)
         let obsolete = pruning.obsolete
         // If this is interrupted, each remaining incremental backup still has the backups that it continues.
         for entry in obsolete.reversed() { try archive.remove(entry) }
