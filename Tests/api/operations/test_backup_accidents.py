@@ -2,6 +2,7 @@
 
 import datetime
 import json
+import os
 import pathlib
 import shutil
 import struct
@@ -15,6 +16,7 @@ from client import Client, Connections, Problem, retrying
 from cluster import FSCLUSTER, Cluster, free_ports
 from test_backup import flipped, replaced
 from test_changes import Feed
+from wall_clocks import WallClocks
 
 # Adds the seconds in the file OFFSET_FILE to the wall clock.
 SHIFTED_CLOCK = r"""
@@ -203,6 +205,24 @@ class DamagedBackup(DamageCase):
                 self.assertRegex(done.stderr, f"warning: {file.name} is (damaged|missing).* Full backup 00000001-")
                 self.assertEqual(self.site.sql(f"select * from u{number} order by k"), self.ROWS)
         self.site.fscluster("check")
+
+    def test_the_older_full_backup_can_have_a_table_that_was_dropped(self):
+        self.site.sql("create table dropped (k bigint primary key); insert into dropped values (1)")
+        self.site.sql("drop table dropped")
+        self.full = self.back_up(self.site)[0]["id"]
+        self.back_up(self.site, "--incremental")
+        self.damage()
+        target = Site(self)
+        self.assertIn("starting again from full backup", target.fscluster("restore", self.backups).stderr)
+        self.assertEqual(target.sql("select * from t order by k"), self.ROWS)
+        target.fscluster("check")
+
+    def test_prune_does_not_believe_a_clock_that_is_ahead(self):
+        clocks = WallClocks(self.addCleanup)
+        environment = {**os.environ, **clocks.variables(1)}
+        clocks.set(1, 365 * 86_400)
+        output = subprocess.check_output([FSCLUSTER, "backup", "prune", self.backups, "--keep", "30d", "--json"], env=environment, timeout=300)
+        self.assertEqual(json.loads(output)["removed"], 0)
 
     def test_prune_keeps_the_last_good_backup(self):
         self.damage()
