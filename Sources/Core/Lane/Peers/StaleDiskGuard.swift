@@ -106,6 +106,10 @@ package final class StaleDiskGuard {
     if let history = starts ?? start.waitingStarts, start.standing != .rejected {
       if mark.boot > known.boot, known.isContinued(by: history) {
         guard mayBeClone(start) else {
+          // The starts in between have ended unnoticed. Their late payloads are no sign of a clone.
+          for boot in history where boot.number > known.boot && boot.number < mark.boot {
+            unaccepted.note(boot.nonce, of: member, at: lane.now).standing = .superseded
+          }
           admitStart(mark, of: member)
           return true
         }

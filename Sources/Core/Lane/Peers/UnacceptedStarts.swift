@@ -6,7 +6,7 @@ final class UnacceptedStart {
   enum Standing: Equatable {
     /// Its boot history has not arrived.
     case unknown
-    /// It was the accepted one until its directory started again. Its payloads are merely late.
+    /// Its directory has started again, and that start has been accepted. Its payloads are merely late.
     case superseded
     /// Its history continues the accepted start, whose process may still be running.
     case waiting(starts: [Boots.Boot])

@@ -123,6 +123,26 @@ import Testing
     #expect(!leader.node.ownStatus().limits.contains { $0.contains("rejected") })
   }
 
+  @Test func aLatePayloadOfAnUnobservedStartIsNoSignOfAClone() throws {
+    try put(1)
+    let machine = world.machines[follower]
+    world.isolated = [machine.identity.node.rawValue]
+    try world.restart(follower)
+    world.pass(.seconds(1))
+    // The first payload on a link has the boot history.
+    world.deliver(machine, .linkClosed(leader.identity.node))
+    world.deliver(machine, .linkOpened(leader.identity.node))
+    world.deliver(machine, .turnEnded)
+    let late = machine.effects.sends.filter { $0.to == leader.identity.node }
+    #expect(!late.isEmpty)
+    world.isolated = []
+    try world.restart(follower)
+    world.pass(.seconds(1))
+    for send in late { world.deliver(leader, .received(from: machine.identity.node, payload: send.payload)) }
+    world.pass(.seconds(1))
+    #expect(leader.node.clonedPeers.isEmpty && machine.node.failure == nil)
+  }
+
   @Test func thePeersReportAnOldCopyUntilTheOriginalReturns() throws {
     let original = world.machines[follower].files
     let backup = original.copied()
