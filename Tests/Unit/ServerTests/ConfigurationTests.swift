@@ -92,7 +92,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
       ("memory: lots", "256MiB"), ("memory: 1MiB", "at least"), ("leases: maybe", "`on` or `off`"),
       ("log: loud", "not a log level"), ("log: {level: info, colour: red}", "colour"), ("memory: [1]", "list"),
       ("memory: {a: 1}", "single value"), ("log: ''", "empty"), ("log: ':'", "not a log level"),
-      ("log: 'info:'", "missing file name"),
+      ("log: 'info:'", "missing file name"), ("election-timeout: 100ms", "from 300ms to 2s"),
     ] {
       let found = lines(good + "\n" + line)
       #expect(

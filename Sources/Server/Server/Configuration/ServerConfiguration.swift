@@ -192,7 +192,7 @@ package struct ServerConfiguration: Sendable {
     case .catalogMemory: catalogMemory = try parseSize(text)
     case .connections: connections = try parseCount(text, in: 16...65_536)
     case .leases: leases = try parseSwitch(text)
-    case .electionTimeout: electionTimeout = Nanoseconds(try ClusterSetting.electionTimeout.parse(text))
+    case .electionTimeout: electionTimeout = try Self.parseElectionTimeout(text)
     case .datacenter: datacenter = try parseLabel(text)
     case .zone: zone = try parseLabel(text)
     case .preferLeading: preferLeading = try parseSwitch(text)
@@ -432,6 +432,17 @@ extension ServerConfiguration {
       guard setting.isPortable, let source = sources[setting], source != .builtIn else { return nil }
       return ConfiguredSetting(name: setting.rawValue, value: text(of: setting), isFromFile: source.isFile)
     }
+  }
+
+  /// While the cluster has no value, its other nodes use the default. A node with a shorter timeout would take them for silent between
+  /// two heartbeats.
+  private static func parseElectionTimeout(_ text: String) throws(ValueError) -> Nanoseconds {
+    guard let value = try? ClusterSetting.electionTimeout.parse(text),
+      value >= RaftSettings.standardElectionTimeout.rawValue
+    else {
+      throw ValueError("expected a duration from 300ms to 2s; use `fscluster settings set` for a shorter one")
+    }
+    return Nanoseconds(value)
   }
 
   private func text(of setting: Setting) -> String {
