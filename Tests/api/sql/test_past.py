@@ -325,7 +325,8 @@ class History:
     def record(self, time):
         with self.sql.transaction():
             self.sql.execute("set transaction isolation level repeatable read")
-            tables = {oid: TableState(name, self.columns(oid), self.sql.execute(f"table {name} order by k").fetchall()) for oid, name in self.tables().items()}
+            tables = {oid: TableState(name, self.columns(oid), self.sql.execute(f"table {name} order by k", prepare=False).fetchall())
+                      for oid, name in self.tables().items()}
         self.states.append((time, tables))
 
     def generate(self, rounds):

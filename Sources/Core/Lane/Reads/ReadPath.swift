@@ -394,6 +394,8 @@ package final class ReadPath {
         reply.snapshot = version
       } else {
         reply.snapshot = partial.progress.timestamp
+        // That of a quiet shard is old. Any role may read at it again, provided that the table is known to be unchanged.
+        replica.machine.trackChanges(after: replica.latestTimestamp())
       }
     default: break
     }
