@@ -202,7 +202,7 @@ class Recipes(unittest.TestCase):
         site = self.start(3)
         site.lose(3)
         self.await_finding(site, "node-down")
-        self.finish()
+        self.assertIn("fscluster replace n3", self.finish())
         # The new node must now complete the quorum.
         site.kill(2)
         retry("write without n2", lambda: site.accepts("insert into orders values (4, 40) on conflict do nothing"))
@@ -220,11 +220,12 @@ class Recipes(unittest.TestCase):
         retry("replicate the orders", is_replicated)
         site.lose(1, 2)
         self.await_finding(site, "no-quorum")
-        self.finish()
+        output = self.finish()
         site.sql("insert into orders values (4, 40)", node=3)
         self.assertEqual(self.orders(site, node=3), [*self.ORDERS, (4, 40)])
         nodes = json.loads(site.cluster.fetch("/v1/nodes", node=3))["nodes"]
         self.assertEqual([node["id"] for node in nodes if node["member"] == "voter"], ["n3", "n4", "n5"])
+        self.assertNotIn("fscluster replace", output)
 
     @marks.full
     def test_a_lost_site(self):

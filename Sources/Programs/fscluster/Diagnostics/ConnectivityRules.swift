@@ -49,11 +49,16 @@ struct ConnectivityRules {
           + "reached from this machine (\(silent.reason)).",
         remedy: "Check the route and the firewall between this machine and \(silent.address).")
     }
+    // A change of membership needs a quorum.
+    let ifLost =
+      quorum.isEmpty
+      ? "If its machine is lost, use `fscluster replace \(silent.node)`."
+      : "It cannot be replaced until the quorum is restored."
     return Finding(
       kind: .nodeDown, severity: .critical, nodes: [silent.node],
       cause: "\(silent.node) responds neither to this machine nor to the other nodes (\(silent.reason)). It is down, "
         + "or its machine is off the network.",
-      remedy: "Start the node, and read its log. If its machine is lost, use `fscluster replace \(silent.node)`.")
+      remedy: "Start the node, and read its log. " + ifLost)
   }
 
   private static func hears(_ report: NodeDiagnostics, _ node: String, within limit: UInt64 = silenceMilliseconds)
