@@ -168,7 +168,7 @@ class Recipes(unittest.TestCase):
     def test_a_dropped_table(self):
         site = self.start_ten_minutes_ago()
         site.sql("drop table orders")
-        self.finish()
+        self.assertIn("rows and index entries written: 6", self.finish())
         self.assertEqual(self.orders(site), self.ORDERS)
         self.assertEqual(site.sql("select count(*) from pg_indexes where tablename = 'orders'"), [(2,)])
 

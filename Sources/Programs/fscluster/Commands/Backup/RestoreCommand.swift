@@ -78,8 +78,8 @@ struct RestoreCommand: ParsableCommand {
       let tables = Pretty.count(summary.tables, "table")
       let subject = object.map { Pretty.printable($0.destination.label) + (table == nil ? " with " + tables : "") }
       Console.out(
-        "restored \(subject ?? tables) to timestamp \(summary.timestamp): "
-          + "\(Pretty.count(summary.rows, "row")) written in \(Pretty.seconds(summary.seconds))")
+        "restored \(subject ?? tables) to timestamp \(summary.timestamp) in \(Pretty.seconds(summary.seconds)) "
+          + "(rows and index entries written: \(summary.rows))")
     }
   }
 
