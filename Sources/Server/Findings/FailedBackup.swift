@@ -11,10 +11,12 @@ struct FailedBackup: Decodable {
       let remedy = "Correct the problem, and take the backup again. \(Phrase.droppingBookmark(bookmark))"
       return Finding(kind: .failedBackup, nodes: [], cause: cause, remedy: remedy)
     }
-    let again =
-      kind == "rehearsal" ? "Then run `fscluster backup rehearse` again." : "Then run `fscluster backup verify` again."
-    return Finding(
-      kind: .failedBackup, severity: .critical, nodes: [], cause: cause,
-      remedy: "If a file is damaged, take a full backup. " + again)
+    // `backup verify` would fail again after a full backup, because it also reads the older ones.
+    let remedy =
+      kind == "rehearsal"
+      ? "If a file is damaged, take a full backup. Then run `fscluster backup rehearse` again."
+      : "If a file is damaged, take and verify a full backup with `fscluster backup create DESTINATION --verify-every 1d`. "
+        + "Otherwise, correct the problem, and run `fscluster backup verify` again."
+    return Finding(kind: .failedBackup, severity: .critical, nodes: [], cause: cause, remedy: remedy)
   }
 }

@@ -312,7 +312,7 @@ class Recipes(unittest.TestCase):
         file = max(self.backups.glob("*.data"), key=lambda path: path.stat().st_size)
         file.write_bytes(flipped(file))
         site.sql("insert into orders values (4, 40)")
-        self.follow(1)
+        self.assertIn("--verify-every", self.follow(1))
         self.await_finding(site, "failed-backup")
         self.finish()
         site.cluster.run_fscluster("restore", self.backups, "--table", "orders", "--as", "restored")
