@@ -29,7 +29,7 @@ struct LocationOptions: ParsableArguments {
   @Option(help: ArgumentHelp("The node CA's certificate (default: FS_CA).", valueName: "file"), completion: .file())
   var ca: String?
 
-  @Option(help: ArgumentHelp("A token from `fscluster token` (default: FS_TOKEN).", valueName: "token"))
+  @Option(help: ArgumentHelp("A token from `fscluster token` (default with endpoints: FS_TOKEN).", valueName: "token"))
   var token: String?
 
   @Option(help: ArgumentHelp("A client certificate, instead of a token.", valueName: "file"), completion: .file())
