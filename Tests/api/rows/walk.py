@@ -22,7 +22,7 @@ getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forget
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
 enableFailover disableFailover bypassWitness setSequenceMargin
 getUpgrade finalizeUpgrade getCaller issueToken listTokens deleteToken changeDatabase readAuditLog
-planRecovery recover getCertificates updateCertificates getDiagnostics listWarnings profileNode
+planRecovery recover getCertificates updateCertificates getDiagnostics listWarnings confirmClock profileNode
 listSettings setSetting resetSetting getEncryption rotateKeys injectFaults describeAPI alive ready leads metrics""".split()
 # In order: needs the setting `faults`, needs quorum loss, needs a fourth member.
 EXPECTED_FAILURES = {"injectFaults": 403, "recover": 409, "moveShard": 404}
