@@ -25,7 +25,10 @@ extension Binder {
     if types.contains(.unknown), !isLenient, function.isShadowedInPostgres(for: types) {
       return try unresolvedCall(name, arguments, isAmbiguous: false)
     }
-    activeRecorder?.note(function, named: name, for: types)
+    if let activeRecorder {
+      try checkCanStore(callOf: function)
+      activeRecorder.note(function, named: name, for: types)
+    }
     // A conversion to `name` would truncate the other string, and keep its index from serving `tenant = current_user`.
     if function.comparison != nil, function.parameters[0] == .name,
       let position = types.firstIndex(where: { $0 == .varchar || $0 == .bpchar })

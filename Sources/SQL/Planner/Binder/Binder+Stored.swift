@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLFunctions
 import FSSQLSyntax
 import FSSQLTypes
 
@@ -100,15 +101,27 @@ extension Binder {
     var stored = StoredExpression(text: try Deparser(self, isStored: true).text(expression))
     stored.columns = expression.freeColumns.compactMap { columns[$0].origin?.column }.sorted()
     var objects: Set<OID> = []
+    var functions: [Function] = []
     expression.forEach { node in
+      if case .call(let function) = node.operation { functions.append(function) }
       if let routine = node.routine, routine.operation == nil { objects.insert(routine.declared.oid) }
       objects.formUnion(self.objects(namedBy: node))
       if let object = node.type.dependency { objects.insert(object) }
       if let collation = node.collation?.dependency { objects.insert(collation) }
       if let addOn = addOn(usedBy: node) { objects.insert(addOn) }
     }
+    try functions.forEach(checkCanStore)
     stored.objects = objects.sorted()
     return stored
+  }
+
+  /// The built-in functions that release 1.2 lacks. The tests of the upgrade compare the functions of both releases.
+  private static let functionsOfFourthVersion: Set<String> = ["fs_as_of", "fs_last_commit", "fs_snapshot_at"]
+
+  /// Throws 55000 if a node of the previous release could not read a definition with this call.
+  func checkCanStore(callOf function: Function) throws {
+    guard function.definition == nil, Self.functionsOfFourthVersion.contains(function.name) else { return }
+    try context.require(.fourth, for: "the function \(function.name) in a definition")
   }
 
   /// Whether the text that is being bound was stored before cluster version 3. It keeps the types that release 1.1 gave it, which has
