@@ -212,6 +212,8 @@ class Guards(Case):
         self.assertEqual(self.database.metrics("sql_expiry_paused_tables", "sql_expiry_failing_tables"), [1, 0])
         self.await_poll()
         self.assertEqual(self.count("held"), 2)
+        with self.sql.transaction(force_rollback=True):
+            self.assertRegex(self.run_for_notices("alter table held detach partition held_own")[0], "^1 row is due")
         self.assertEqual(self.run_for_notices("alter table held reset (expiry_paused)"),
                          ['2 rows are due for expiry in table "held"; deletion begins at the commit'])
         self.wait_for("held", [])

@@ -39,8 +39,8 @@ struct ExpiryAnnouncer {
     try announce(dueRows(in: table), in: table)
   }
 
-  /// Call it after a table has become a partition. It has no effect unless rows may be due.
-  func announceAttachment(of oid: OID) throws {
+  /// Call it after a table has been attached or detached. It has no effect unless rows may be due.
+  func announceNewParent(of oid: OID) throws {
     guard let attached = catalog.table(oid), hasRules(attached) else { return }
     try editor.refresh()
     guard let table = catalog.table(oid), case let due = try dueRows(in: table), due.count > 0 || !due.isExact else {

@@ -5,7 +5,7 @@ import FSSQLTypes
 /// Gives each table the indexes through which its expired rows are found, and pauses expiry when an owner changes (Docs/Decisions/0220).
 ///
 /// Many statements can take such an index away or make a table need one: DROP INDEX, DROP COLUMN, ATTACH PARTITION and others.
-/// ATTACH PARTITION can also make rows due.
+/// ATTACH PARTITION can also make rows due, and so can DETACH PARTITION if it takes a table out of its parent's pause.
 struct ExpiryReaction: CatalogReaction {
   let editor: SchemaEditor
   private var catalog: CatalogSnapshot { editor.names.catalog }
@@ -29,10 +29,10 @@ struct ExpiryReaction: CatalogReaction {
     for table in change.tables { try reconcileIndexes(of: table.oid, formerly: table.old) }
     for table in change.tables {
       // A change that is seen for the second time has its wait already.
-      guard let old = table.old, let new = table.new, old.partitionOf == nil, new.partitionOf != nil,
+      guard let old = table.old, let new = table.new, old.partitionOf?.parent != new.partitionOf?.parent,
         old.expiryOptions.wait == new.expiryOptions.wait
       else { continue }
-      try ExpiryAnnouncer(editor).announceAttachment(of: table.oid)
+      try ExpiryAnnouncer(editor).announceNewParent(of: table.oid)
     }
   }
 
