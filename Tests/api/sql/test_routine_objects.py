@@ -144,5 +144,6 @@ class RoutineObjects(RestoreCase):
 
         self.assertEqual(self.restore("--database kept --table prices --as same"), "")
         session.execute("create or replace function rounded(n int, step int default 10) returns int immutable return n")
+        session.execute("reindex table prices; reindex table same")
         self.assertIn("restored as rounded1", self.restore("--database kept --table prices --as older"))
         self.assertRaises(psycopg.errors.UniqueViolation, session.execute, "insert into older values (2, 19)")

@@ -375,6 +375,8 @@ class Messages(Case):
         self.catch_up()
         self.assertEqual([event for event, in self.rows("select event from seen order by n")],
                          ["early INSERT 1", "early INSERT 1", "late DELETE 2", "early UPDATE 2"])
+        # A subscriber does not check foreign keys, so the final check of the cluster would find the orphans.
+        self.target.execute("alter table other drop constraint other_k_fkey")
         self.assertEqual(self.rows("table t"), [(2, "C")])
 
 
