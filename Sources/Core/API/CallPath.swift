@@ -77,9 +77,8 @@ package enum CallPath {
     case .createTable:
       let needsSession = operation.createdTable == nil || catalog.hasSQLTables || catalog.clusterVersion >= .third
       return needsSession ? .definitions : nil
-    case .dropTable(let name) where catalog.clusterVersion >= .third:
-      return catalog.hasSQLTables && catalog.table(named: name)?.id.isSystem != true ? .definitions : nil
-    case .dropTable(let name): return refusal(ofTable: name)
+    // The leader would drop the storage and leave the descriptor, and this lane's catalog may be too old to show that there is one.
+    case .dropTable(let name): return catalog.table(named: name)?.id.isSystem == true ? nil : .definitions
     case .describeTable(let name):
       return refusal(ofTable: name) ?? (catalog.hasOtherReplicas(name) ? .definitions : nil)
     case .feed(.subscribe(_, let name?, _)): return refusal(ofFeedOn: name)

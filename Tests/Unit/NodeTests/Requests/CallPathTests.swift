@@ -85,6 +85,10 @@ import Testing
     }
   }
 
+  @Test func aLaneThatLacksTheCatalogLeavesADropToASession() {
+    #expect(CallPath.refusalOfNode(for: .dropTable("typed"), in: Catalog()) == .definitions)
+  }
+
   @Test func onlySomeFailuresOfTheNodeLeadToASession() {
     func batch(_ kind: String) -> Operation {
       .batch(body: Array(#"{"operations":[{"op":"\#(kind)","table":"typed"}]}"#.utf8))
