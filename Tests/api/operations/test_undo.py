@@ -197,14 +197,20 @@ class Restore(Case):
 class Limits(Case):
     def test_retired_storage_is_bounded_by_its_count_and_its_age(self):
         site = Site(self.addCleanup, retired_tables="2")
-        site.sql.execute("create table t (k int); create temporary table brief (k int)")
+        site.sql.execute("create database other")
+        with postgres.connect(site.cluster, dbname="other") as other:
+            other.execute("create table spared as select 1 as k")
+            other.execute("drop table spared")
+        site.sql.execute("create table t (k int primary key); create temporary table brief (k int)")
         points = []
         for number in range(4):
             points.append(site.commit(f"insert into t values ({number}); insert into brief values (1)"))
             site.sql.execute("truncate t, brief")
         site.cluster.wait(lambda: site.stored("t") == 3, "only the last two are kept")
         site.finish_sweeping()
-        self.assertEqual(site.stored("t"), 3)
+        self.assertEqual((site.stored("t"), site.stored("spared")), (3, 1))
+        read = site.cluster.call("GET", "/v1/tables/t/rows", headers={"fs-read": f"snapshot={points[1]}"})
+        self.assertEqual((read.status, read.json["code"]), (410, "snapshot-too-old"))
         self.fails("no longer retained", site, "restore", "--table", "t", "--as", "copy", "--to", points[1])
         self.assert_nothing_is_left(site)
         site.call("PUT", "/v1/settings/history-retention", {"value": "1s"})

@@ -75,7 +75,17 @@ final class RetainedStorage {
     for entry in Array(kept.values) where directory.table(entry.stored.id) == nil { kept[entry.stored.name] = nil }
     if limits.count > 0 { measure() }
     let entries = Array(kept.values)
-    let stays = limits.admitted(entries.map(\.candidate), at: node.host.now)
+    var stays = [Bool](repeating: false, count: entries.count)
+    func admit(_ positions: [Int], within limits: RetirementLimits) {
+      let verdicts = limits.admitted(positions.map { entries[$0].candidate }, at: node.host.now)
+      for (position, verdict) in zip(positions, verdicts) { stays[position] = verdict }
+    }
+    // The count is a limit for each database, so that the test suite of one does not displace the tables of the others.
+    for positions in Dictionary(grouping: entries.indices, by: { entries[$0].database.oid }).values {
+      admit(positions, within: limits)
+    }
+    let shared = RetirementLimits(time: limits.time, count: .max, bytes: limits.bytes)
+    admit(entries.indices.filter { stays[$0] }, within: shared)
     var claims: [(database: DatabaseDescriptor, claim: CatalogKey)] = []
     for (entry, stays) in zip(entries, stays) where !stays {
       kept[entry.stored.name] = nil
@@ -94,8 +104,9 @@ final class RetainedStorage {
 
   private func publish() {
     let candidates = kept.values.map(\.candidate)
+    let count = Dictionary(grouping: kept.values, by: \.database.oid).values.map(\.count).max() ?? 0
     node.engine.sweeps.retained = candidates.map(\.seenAt).min().map { since in
-      SweepQueue.Retained(since: since, count: candidates.count, bytes: candidates.reduce(0) { $0 + $1.bytes })
+      SweepQueue.Retained(since: since, count: count, bytes: candidates.reduce(0) { $0 + $1.bytes })
     }
   }
 

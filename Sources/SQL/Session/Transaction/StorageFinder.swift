@@ -24,7 +24,9 @@ struct StorageFinder {
     }
     // Named storage is dropped without waiting for older snapshots, and so was all storage while the cluster was a standby.
     guard try latestRow(.version) == transaction.stored.version else {
-      throw transaction.readsPast ? SQLError.pastStorageIsGone(of: table, index: index) : Self.changed(table)
+      // A retry at a snapshot that the client has named would fail again.
+      guard transaction.storage.fixedSnapshot == nil else { throw SQLError.pastStorageIsGone(of: table, index: index) }
+      throw Self.changed(table)
     }
     throw SQLError(
       .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
