@@ -605,7 +605,7 @@ class Copies(Case):
         backups = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="filestore-backup-")))
         self.fscluster("backup", "create", backups)
         self.assertIn("do not expire", self.fscluster("restore", backups, "--database", "original", "--as", "restored"))
-        self.assertIn("do not expire", self.fscluster("restore", backups, "--database", "original", "--table", "plain", "--as", "copy"))
+        self.assertIn("the rows of the copy of", self.fscluster("restore", backups, "--database", "original", "--table", "plain", "--as", "copy"))
         other = Database(self.addCleanup).cluster
         self.assertIn("do not expire", self.fscluster("restore", backups, cluster=other))
         for cluster, name in ((self.cluster, "loaded"), (self.cluster, "templated"), (self.cluster, "restored"), (other, "original")):

@@ -81,7 +81,7 @@ final class RestoredDefinitions {
   /// has reviewed it. Triggers and foreign keys can lead there from any table. So all tables then lose their expiry columns.
   private func stoppingExpiry(of object: any RestorableObject, lacksOwner: Bool) -> any RestorableObject {
     guard var table = object as? TableDescriptor, table.expiryColumn != nil else { return object }
-    let start = "the rows of \(backup.describe(object)) do not expire until you"
+    let start = "the rows of \(isCopy ? "the copy of " : "")\(backup.describe(object)) do not expire until you"
     if destination.canPauseExpiry, !lacksOwner {
       table.expiryOptions.isPaused = true
       warnings.append("\(start) reset its expiry_paused")
