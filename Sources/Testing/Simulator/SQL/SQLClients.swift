@@ -309,8 +309,8 @@ final class SQLClients: ScriptedClient {
   /// Fails the run unless faults or concurrent transactions explain the error.
   private func check(_ error: SQLError) {
     let expected = ["23503", "23505", "40001", "40003", "40P01", "53000", "53100", "55000", "55P03", "57P01", "72000"]
-    // A standby rejects writes, and has no tables at first.
-    let linked = world.site == nil ? [] : ["25006", "42P01"]
+    // A standby rejects writes, and has no tables or functions at first.
+    let linked = world.site == nil ? [] : ["25006", "42883", "42P01"]
     guard !isStopped, !(expected + linked).contains(error.state.code) else { return }
     world.fail("valid statements are understood", "\(error.state.code) \(error.message): \(error.detail ?? "")")
   }
