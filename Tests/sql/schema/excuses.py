@@ -793,6 +793,14 @@ def unchanged_key_under_a_root_with_another_identity(difference):
 
 
 @rule(Remedy.NONE)
+def old_row_under_a_root_with_a_full_identity(difference):
+    """An update has the whole old row if the root's replica identity is FULL, even if the partition's key is unchanged (Docs/SQL/Publications.md)."""
+    if difference.aspect != "slot" or not difference.history_has("publish_via_partition_root") or not difference.history_has("replica identity full"):
+        return False
+    return bool(difference.ours) and sorted(difference.theirs) == sorted(re.sub(r"U: \('O', \(.*\), 'N'", "U: ('N'", change) for change in difference.ours)
+
+
+@rule(Remedy.NONE)
 def old_row_under_a_root_without_a_key(difference):
     """If the root that is published lacks the replica identity of a partition, the whole old row serves as one (Docs/SQL/Publications.md)."""
     if difference.aspect != "slot" or not difference.history_has("publish_via_partition_root"):

@@ -46,6 +46,13 @@ def empty_index_needs_no_execute(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def persistence_changes_despite_pending_triggers(difference):
+    """SET LOGGED and SET UNLOGGED only store a hint, and do not look for pending trigger events."""
+    is_pending = difference.states == (None, "55006") and "pending trigger events" in difference.theirs.message
+    return is_pending and difference.step_has(r"^alter table \S+ set (un)?logged$")
+
+
+@rule(Remedy.OMIT_STEP)
 def two_columns_of_a_view_for_one_of_its_table(difference):
     """An INSERT that names both fails as if it had named one twice. PostgreSQL accepts it if one of them has only DEFAULT."""
     if difference.states[:1] != ("42701",) or not difference.step_has(r"insert into (\w+\.)?v\d"):
