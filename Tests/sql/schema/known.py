@@ -42,7 +42,12 @@ def empty_index_needs_no_execute(difference):
     if difference.states != (None, "42501") or "permission denied for function im" not in difference.theirs.message:
         return False
     table = re.match(r"create (?:unique )?index .*?on (?:only )?(\S+)", difference.step)
-    return bool(table) and not difference.ask(f"select from {table[1]}")
+    if not table or not difference.transaction_has("^(alter|truncate|lock|create table|drop)"):
+        return bool(table) and not difference.ask(f"select from {table[1]}")
+    # Another session would wait for the transaction's locks, so the steps have to show that the table is empty.
+    name = re.escape(table[1])
+    steps = [step for step in difference.history if re.search(rf"(table|truncate .*|into|copy|partition) ?{name}\b(?! owner)", step)]
+    return bool(steps) and re.match(rf"truncate |create table {name} \(", steps[-1]) is not None
 
 
 @rule(Remedy.OMIT_STEP)
