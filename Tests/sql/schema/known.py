@@ -58,6 +58,27 @@ def persistence_changes_despite_pending_triggers(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def trigger_that_changes_a_row_of_a_cascade(difference):
+    """If a BEFORE DELETE trigger updates a row that a foreign key's cascade is about to delete, FileStore fails where PostgreSQL can continue."""
+    if difference.states != ("27000", None) or not difference.step_has("^delete") or not difference.history_has("on delete cascade"):
+        return False
+    return difference.history_has(r"trigger \w+ before .*delete .*for each row .*tf\d") and difference.history_has("returns trigger .* then update ")
+
+
+@rule(Remedy.OMIT_STEP)
+def type_of_a_row_that_a_partitioned_table_uses(difference):
+    """FileStore can accept ALTER TYPE although a column of a partitioned table has the table's row type."""
+    user = difference.states == (None, "0A000") and re.search(r'because column "(\w+)\.\w+" uses its row type', difference.theirs.message)
+    return bool(user) and difference.history_has(rf"^create table {user[1]} .*partition by")
+
+
+@rule(Remedy.OMIT_STEP)
+def constraint_of_a_typed_table_gets_a_name(difference):
+    """PostgreSQL refuses to rename such a constraint, with an error about columns."""
+    return difference.states == (None, "42809") and "column of typed table" in difference.theirs.message and difference.step_has("rename constraint")
+
+
+@rule(Remedy.OMIT_STEP)
 def two_columns_of_a_view_for_one_of_its_table(difference):
     """An INSERT that names both fails as if it had named one twice. PostgreSQL accepts it if one of them has only DEFAULT."""
     if difference.states[:1] != ("42701",) or not difference.step_has(r"insert into (\w+\.)?v\d"):
