@@ -66,6 +66,15 @@ def trigger_that_changes_a_row_of_a_cascade(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def cascade_precedes_the_check_of_an_older_key(difference):
+    """Of two foreign keys on the same columns, the one that cascades can act first. PostgreSQL takes them in the order of their creation."""
+    name = difference.states == (None, "23503") and re.match(r'update or delete .* constraint "(\w+)"', difference.theirs.message)
+    history = "\n".join(difference.history)
+    key = name and re.search(rf"constraint {name[1]} (foreign key \([^)]*\) references \S+)", history)
+    return bool(key) and re.search(rf"{re.escape(key[1])}[^\n]* cascade", history[key.end():]) is not None
+
+
+@rule(Remedy.OMIT_STEP)
 def type_of_a_row_that_a_partitioned_table_uses(difference):
     """FileStore can accept ALTER TYPE although a column of a partitioned table has the table's row type."""
     user = difference.states == (None, "0A000") and re.search(r'because column "(\w+)\.\w+" uses its row type', difference.theirs.message)
