@@ -35,7 +35,7 @@ class Case(unittest.TestCase):
         self.cluster.wait_equal(1)
 
     def snapshot(self, *nodes):
-        """Copies the folders of running nodes at one moment, and returns the copies."""
+        """Copies the folders of running nodes at the same time, and returns the copies."""
         copies = [pathlib.Path(self.cluster.path, f"copy{node}") for node in nodes]
         for node in NODES:
             self.cluster.pause(node)

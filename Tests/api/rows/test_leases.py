@@ -427,7 +427,7 @@ class Leases(Case):
         for number in range(6):
             waiters.append(self.lock("--ttl", "600s", "--value", str(number), "--", "sh", "-c", "echo $FS_LOCK_ETAG"))
             self.cluster.wait(lambda: len(own_lock()["waiters"]) == len(waiters), "the waiter is in the queue")
-        # A waiter that gives up does not hold up the others.
+        # A waiter that is cancelled does not delay the others.
         leaving = waiters.pop(2)
         leaving.terminate()
         self.assertEqual(leaving.wait(), 128 + signal.SIGTERM)
