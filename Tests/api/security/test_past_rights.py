@@ -5,13 +5,14 @@ So no cell passes because its statement never worked.
 """
 
 import os
+import time
 import unittest
 from dataclasses import dataclass
 
 import marks
 import postgres
 import psycopg
-from client import Client, Connections, Problem
+from client import Client, Connections, Database, Problem, retrying
 from cluster import Cluster, free_ports
 
 ROLES = READER, OWNER, SUPERUSER = "reader", "keeper", "admin"
@@ -216,3 +217,58 @@ class RowAPI(unittest.TestCase):
         self.assertEqual(read("outsider", "divided"), "forbidden")
         snapshot = int(client.on("typed").put(1, 3).headers["etag"].strip('"')) - 1
         self.assertEqual(read("outsider", "typed"), 2)
+
+
+@marks.full
+class QuietTable(unittest.TestCase):
+    """A role without `fs_history` reads at the snapshot that a scan has reported, which is older than 10 s."""
+
+    def start(self, retention):
+        database = Database(self.addCleanup, dict.fromkeys((1, 2, 3), {"FILESTORED_HISTORY_RETENTION": retention}))
+        self.cluster = database.cluster
+        self.table = database.create("quiet")
+        self.sql = self.enterContext(postgres.connect(self.cluster))
+        self.sql.execute("""create role outsider login; create table busy (k bigint primary key, v bigint); insert into busy values (1, 1);
+                            grant select on quiet, busy to outsider""")
+        self.outsider = database.client.using({"authorization": f"Bearer {self.cluster.make_token('outsider')}"})
+        self.table.put(1, 1)
+
+    def read(self, table, snapshot):
+        try:
+            return self.outsider.on(table).using({"fs-read": f"snapshot={snapshot}"}).get(1)
+        except Problem as problem:
+            return problem.code
+
+    def reported_snapshot(self, once_busy_gets):
+        """Returns the snapshot of a scan, after a later snapshot of the other table has begun to give an error."""
+        self.sql.execute("update busy set v = v + 1")
+        later = self.sql.execute("select fs_last_commit()").fetchone()[0]
+
+        def is_old():
+            self.sql.execute("update busy set v = v + 1")
+            return self.read("busy", later) == once_busy_gets
+
+        self.cluster.wait(is_old, f"a later snapshot gets {once_busy_gets}", seconds=120, pause=0.5)
+        snapshot = int(self.outsider.call("GET", "/v1/tables/quiet/rows").headers["fs-snapshot"])
+        self.assertLess(snapshot, later)
+        return snapshot
+
+    def test_it_outlasts_an_insertion_and_a_new_leader_and_ends_ten_seconds_after_an_update(self):
+        self.start("15m")
+        snapshot = self.reported_snapshot(once_busy_gets="forbidden")
+        self.table.put(2, 2)
+        self.assertEqual(self.read("quiet", snapshot), 1)
+        (shard,) = self.table.call("GET", "/v1/shards?table=quiet").json["shards"]
+        self.cluster.run_fscluster("leader", str(shard["id"]), "--to", f"n{int(shard['leader'][1:]) % 3 + 1}")
+        self.assertEqual(self.read("quiet", snapshot), 1)
+
+        updated_at = time.monotonic()
+        retrying(self.table.put, 1, 3)
+        self.cluster.wait(lambda: self.read("quiet", snapshot) == "forbidden", "the replaced row is hidden", pause=0.5)
+        self.assertGreater(time.monotonic() - updated_at, 9)
+
+    def test_it_outlasts_the_history_of_the_catalog(self):
+        self.start("12s")
+        # A lease on an unchanged catalog would spare the node the read at the snapshot.
+        self.sql.execute("create table later ()")
+        self.assertEqual(self.read("quiet", self.reported_snapshot(once_busy_gets="snapshot-too-old")), 1)

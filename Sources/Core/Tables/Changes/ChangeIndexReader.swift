@@ -39,8 +39,22 @@ struct ChangeIndexReader {
       var response = ChangeResponse(covered: request.span)
       response.bytes = try bytes(after: after)
       return .response(response)
+    case .findOverwrite(let after, let through):
+      guard applied.state.canRead(at: after) else { return .tooOld }
+      var response = ChangeResponse(covered: request.span)
+      if after < through, let version = try firstOverwrite(after: after), version <= through {
+        response.first = version
+      }
+      return .response(response)
     case .start: preconditionFailure("writes are applied, not read")
     }
+  }
+
+  /// The retained versions are ordered by the commands that have superseded them.
+  private func firstOverwrite(after timestamp: Timestamp) throws(PageMissing) -> Timestamp? {
+    let cursor = try applied.cursor()
+    guard try cursor.seek(atOrAfter: HistoryKey.retained(timestamp + 1, 0)) else { return nil }
+    return HistoryKey.version(try cursor.key(), of: HistoryKey.retainedKind)
   }
 
   private func bytes(after timestamp: Timestamp) throws(PageMissing) -> UInt64 {

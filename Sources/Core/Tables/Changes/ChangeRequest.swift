@@ -52,6 +52,9 @@ package struct ChangeRequest: Equatable, Sendable {
     case scan(at: Timestamp)
     /// Estimates the size of the whole shard's changes after a timestamp.
     case measure(after: Timestamp)
+    /// Finds the whole shard's first command in a range of timestamps that has replaced or deleted a row. It reads only the MVCC
+    /// history, and so needs no subscription. It needs cluster version 4.
+    case findOverwrite(after: Timestamp, through: Timestamp)
   }
 
   package var span: ChangeSpan
@@ -90,7 +93,8 @@ package struct ChangeRequest: Equatable, Sendable {
   package var readTimestamp: Timestamp? {
     switch action {
     case .start, .measure: nil
-    case .resolve(_, let timestamp), .read(_, let timestamp, _), .scan(let timestamp): timestamp
+    case .resolve(_, let timestamp), .read(_, let timestamp, _), .scan(let timestamp), .findOverwrite(_, let timestamp):
+      timestamp
     }
   }
 }
@@ -103,6 +107,7 @@ package struct ChangeResponse: Equatable, Sendable {
   /// before it few.
   package var resolved = Timestamp.zero
   /// For `resolve`: the shard has no change between the request's `after` and this timestamp; nil if it has none at all.
+  /// For `findOverwrite`: the version of that command, or nil if there is none.
   package var first: Timestamp?
   /// For `resolve` in the system shard: the version of the catalog, and the marks through the first one that is not
   /// earlier than `resolved`.
@@ -156,6 +161,7 @@ extension ChangeRequest {
       writer.writeSized(from)
     case .scan(let timestamp): write(4, timestamp)
     case .measure(let after): write(5, after)
+    case .findOverwrite(let after, let through): write(6, after, through)
     }
   }
 
@@ -172,6 +178,7 @@ extension ChangeRequest {
         from: Array(try reader.readSized(limit: ChangeKey.bytesMax)))
     case 4 where span.tables.count == 1: action = .scan(at: first)
     case 5: action = .measure(after: first)
+    case 6: action = .findOverwrite(after: first, through: try reader.readTimestamp() ?? .zero)
     default: throw .invalid("an unknown request of a change feed")
     }
     guard (1...Self.entriesLimit).contains(entriesMax), (1...Self.bytesLimit).contains(bytesMax),

@@ -61,12 +61,17 @@ struct RowReads {
       guard case .lookup(let body) = read else { return read.table ?? "" }
       return try body.withBytes { try LookupRequest($0).table }
     }
-    return try call.transaction(.repeatableRead, at: snapshot) { transaction in
+    /// Throws `NoSQLTable` if the node can serve the call.
+    func authorize(in transaction: SQLTransaction) throws -> RowReads {
       let reader = RowReads(call: call, permit: try .forReading(call))
       if let snapshot { try OldSnapshotGate(call.access, transaction).check(snapshot, of: names.compactMap(call.find)) }
       if !reader.permit.isRestricted, !operation.scansIndex, reads.allSatisfy(reader.isEncodedForStorage) {
         try call.requireSQL(among: names)
       }
+      return reader
+    }
+    func serve(in transaction: SQLTransaction) throws -> Reply {
+      let reader = try authorize(in: transaction)
       let queries = try reads.map(reader.query)
       var reply =
         if case .lookups = operation { try reader.combined(queries, of: reads) } else {
@@ -80,6 +85,15 @@ struct RowReads {
       }
       try transaction.commit()
       return reply
+    }
+    do { return try call.transaction(.repeatableRead, at: snapshot, serve) } catch let error as SQLError
+      where snapshot != nil && error.cause?.code == .snapshotTooOld
+    {
+      // A quiet shard can have a snapshot that the catalog's shard no longer has. The node reads typed storage without that catalog.
+      try call.transaction(.repeatableRead) { transaction in
+        if names.allSatisfy({ call.find($0)?.hasNamedStorage == true }) { _ = try authorize(in: transaction) }
+      }
+      throw error
     }
   }
 

@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLStorage
@@ -19,8 +20,8 @@ package struct OldSnapshotGate {
     self.transaction = transaction
   }
 
-  /// Throws 42501 unless the role is a member of `fs_history`, has pinned the snapshot, or reads tables that have not changed since.
-  /// A snapshot of the last 10 s is always allowed. It must have been issued.
+  /// Throws 42501 unless the role is a member of `fs_history` or has pinned the snapshot, or unless all that the tables had at the
+  /// snapshot was still there 10 s ago. The snapshot must have been issued.
   package func check(_ snapshot: Timestamp, of tables: [TableDescriptor]) throws {
     let user = access.principal(in: try access.policy())
     guard !user.has(.history), try node.isFinalized(at: .fourth) else { return }
@@ -29,18 +30,35 @@ package struct OldSnapshotGate {
       try node.readRetention().owner(ofPin: snapshot) != user.name
     else { return }
     // A quiet shard reports the timestamp of its last command as the snapshot of a response, however old that is.
-    if try !tables.isEmpty && areUnchanged(tables, from: snapshot, to: node.takeTimestamp()) { return }
+    if try hasNothingHidden(at: snapshot, in: tables, before: limit) { return }
     try access.require(.history, to: "read at a snapshot that is older than 10 s")
   }
 
-  private func areUnchanged(_ tables: [TableDescriptor], from start: Timestamp, to end: Timestamp) throws -> Bool {
+  /// Whether the snapshot has no row or definition of the tables that was replaced before a time.
+  private func hasNothingHidden(at snapshot: Timestamp, in tables: [TableDescriptor], before time: Int64) throws -> Bool
+  {
     // A partitioned table has no storage to compare.
-    guard !tables.contains(where: \.isPartitioned) else { return false }
-    // The storage of a table that was truncated or dropped never changes again.
-    if let catalog = try transaction.existingCatalogTable() {
-      let latest = try node.perform(.getLatest(tables.map { catalog.key(.object($0.oid)) })).rows
-      guard latest == tables.map({ transaction.stored.row(of: $0.oid) }) else { return false }
+    guard !tables.isEmpty, !tables.contains(where: \.isPartitioned) else { return false }
+    let present = try node.takeTimestamp()
+    // The storage of a table that was truncated or dropped never changes again, so the definitions count too.
+    let hasSameDefinitions = try areDefinitionsCurrent(of: tables, at: present)
+    if hasSameDefinitions, try areUnchanged(tables, from: snapshot, to: present) { return true }
+    guard let recent = try TimeMarks(after: snapshot, through: present, node).last(by: time)?.timestamp,
+      try hasSameDefinitions || areDefinitionsCurrent(of: tables, at: recent)
+    else { return false }
+    return try tables.allSatisfy { try !hasOverwrites(inShardsOf: $0, after: snapshot, through: recent) }
+  }
+
+  /// Whether the tables have the same descriptors at a timestamp as in the transaction.
+  private func areDefinitionsCurrent(of tables: [TableDescriptor], at timestamp: Timestamp) throws -> Bool {
+    guard let catalog = try transaction.existingCatalogTable() else { return true }
+    let rows = try node.reading(at: timestamp) { storage in try storage.get(tables.map { catalog.key(.object($0.oid)) })
     }
+    return rows == tables.map { transaction.stored.row(of: $0.oid) }
+  }
+
+  /// It tells the tables of a shard apart, but only a leader that has served the whole period can confirm it.
+  private func areUnchanged(_ tables: [TableDescriptor], from start: Timestamp, to end: Timestamp) throws -> Bool {
     let ranges = try tables.map { try transaction.layout(of: $0).wholeRange }
     return try node.reading(at: end) { storage in
       try ranges.allSatisfy { range in
@@ -50,5 +68,26 @@ package struct OldSnapshotGate {
         return isUnchanged
       }
     }
+  }
+
+  /// It asks about whole shards. Asking only about the keys that are read would let a role search for the keys of deleted rows.
+  ///
+  /// Throws 72000 if a shard no longer has the versions at `start`.
+  private func hasOverwrites(inShardsOf table: TableDescriptor, after start: Timestamp, through end: Timestamp) throws
+    -> Bool
+  {
+    var spans = [ChangeSpan([try transaction.layout(of: table).stored.id])]
+    while let span = spans.popLast() {
+      try node.checkInterrupt()
+      let reply = try node.passToNode(.changes(ChangeRequest(span, .findOverwrite(after: start, through: end))))
+      if let problem = reply.problem {
+        guard problem.code == .cursorTooOld else { throw node.error(for: .problem(problem)) }
+        throw SQLError(.snapshotTooOld, "the rows of table \"\(table.name)\" at that snapshot are no longer retained")
+      }
+      let page = try FSEncoding.decode(reply.body) { (reader) throws(DecodeError) in try ChangeResponse(from: &reader) }
+      guard page.first == nil else { return true }
+      spans += span.subtracting(page.covered)
+    }
+    return false
   }
 }

@@ -325,6 +325,17 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     try expect(.changes(measure), "23", "01640000000000", "02000000", "03000000", "05", "0700000000000000")
   }
 
+  @Test func aSearchForAnOverwriteHasItsGoldenBytes() throws {
+    let action = ChangeRequest.Action.findOverwrite(after: Timestamp(7), through: Timestamp(9))
+    let request = ChangeRequest(ChangeSpan([TableID(100)]), action, entriesMax: 2, bytesMax: 3)
+    var writer = ByteWriter()
+    request.encode(into: &writer)
+    let golden: [String] = ["01640000000000", "02000000", "03000000", "06", "0700000000000000", "0900000000000000"]
+    #expect(Hex.encode(writer.bytes) == golden.joined())
+    let decoded = try decode(writer.bytes) { (reader) throws(DecodeError) in try ChangeRequest(from: &reader) }
+    #expect(decoded == request)
+  }
+
   @Test func theResponseToMeasureHasItsGoldenBytes() throws {
     var response = ChangeResponse(covered: ChangeSpan([TableID(100)]))
     response.bytes = 300
