@@ -237,6 +237,20 @@ class Guards(Case):
         self.await_poll()
         self.assertEqual([self.count(table) for table in ("selected", "attached", "unseen")], [50, 50, 1])
 
+    def test_a_change_of_type_that_makes_rows_due_waits(self):
+        self.sql.execute(f"""
+            set filestore.expiry_delay = '1h';
+            create table retyped {COLUMNS} {EXPIRING}; insert into retyped values (1, {FUTURE}), (2, {FUTURE});
+            create table divided {COLUMNS} partition by list (k) {EXPIRING}; create table part partition of divided default;
+            insert into divided table retyped""")
+        change = "alter table {} alter ends type timestamptz using ends + interval '{} days'".format
+        self.assertEqual(self.run_for_notices(change("retyped", 1)), [])
+        notices = [self.run_for_notices(change(table, -2)) for table in ("retyped", "divided")]
+        self.await_poll()
+        self.assertEqual([self.count("retyped"), self.count("divided")], [2, 2])
+        for table, (notice,) in zip(("retyped", "part"), notices):
+            self.assertRegex(notice, f'^2 rows are due for expiry in table "{table}"; deletion begins 3600 s after the commit')
+
     def test_bad_values(self):
         self.sql.execute(f"create table plain {COLUMNS}")
         for code, parameters in (

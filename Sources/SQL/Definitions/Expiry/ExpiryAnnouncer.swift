@@ -39,9 +39,9 @@ struct ExpiryAnnouncer {
     try announce(dueRows(in: table), in: table)
   }
 
-  /// Call it after a table has been attached or detached. It has no effect unless rows may be due.
-  func announceNewParent(of oid: OID) throws {
-    guard let attached = catalog.table(oid), hasRules(attached) else { return }
+  /// Call it after a table has been attached or detached, or its expiry column has got new values. It has no effect unless rows may be due.
+  func announceIfDue(in oid: OID) throws {
+    guard let changed = catalog.table(oid), hasRules(changed) else { return }
     try editor.refresh()
     guard let table = catalog.table(oid), case let due = try dueRows(in: table), due.count > 0 || !due.isExact else {
       return

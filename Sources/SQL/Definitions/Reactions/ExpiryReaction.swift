@@ -5,7 +5,8 @@ import FSSQLTypes
 /// Gives each table the indexes through which its expired rows are found, and pauses expiry when an owner changes (Docs/Decisions/0220).
 ///
 /// Many statements can take such an index away or make a table need one: DROP INDEX, DROP COLUMN, ATTACH PARTITION and others.
-/// ATTACH PARTITION can also make rows due, and so can DETACH PARTITION if it takes a table out of its parent's pause.
+/// ATTACH PARTITION can also make rows due, and so can DETACH PARTITION if it takes a table out of its parent's pause, and a rewrite
+/// that computes new values for an expiry column.
 struct ExpiryReaction: CatalogReaction {
   let editor: SchemaEditor
   private var catalog: CatalogSnapshot { editor.names.catalog }
@@ -32,7 +33,13 @@ struct ExpiryReaction: CatalogReaction {
       guard let old = table.old, let new = table.new, old.partitionOf?.parent != new.partitionOf?.parent,
         old.expiryOptions.wait == new.expiryOptions.wait
       else { continue }
-      try ExpiryAnnouncer(editor).announceNewParent(of: table.oid)
+      try ExpiryAnnouncer(editor).announceIfDue(in: table.oid)
+    }
+    for rewrite in change.storage.rewrites {
+      guard let table = catalog.table(rewrite.new.oid),
+        catalog.stored.expiryColumns(of: table).contains(where: rewrite.recomputedColumns.contains)
+      else { continue }
+      try ExpiryAnnouncer(editor).announceIfDue(in: table.oid)
     }
   }
 
