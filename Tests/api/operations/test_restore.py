@@ -411,10 +411,10 @@ class RestoredPartitions(RestoreCase):
             insert into box (s, shop) values ('s', 1), ('l', 1)""")
         self.create()
         placed = "select tableoid::regclass::text, s::text from {} order by id".format
-        self.restore("--database parts --table box --as twin")
+        self.assertNotIn("was a partition", self.restore("--database parts --table box --as twin"))
         session.execute("insert into twin (s) values ('s'); drop table box_l")
         self.assertEqual(session.execute(placed("twin")).fetchall(), [("twin_s", "s"), ("twin_l", "l"), ("twin_s", "s")])
-        self.restore("--database parts --table box_l")
+        self.assertRegex(self.restore("--database parts --table box_l"), "public.box_l was a partition of table public.box, .*ATTACH PARTITION")
         session.execute("alter table box_l validate constraint box_shop_fkey; alter table box attach partition box_l default")
         self.assertEqual(session.execute(placed("box")).fetchall(), [("old.box_s", "s"), ("box_l", "l")])
         session.execute("drop table box")

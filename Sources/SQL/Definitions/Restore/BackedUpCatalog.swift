@@ -33,6 +33,8 @@ final class BackedUpCatalog {
   private(set) var selected: [any RestorableObject] = []
   /// The links of inheritance of which only one table is selected.
   private(set) var cutInheritance: [(child: TableDescriptor, parent: TableDescriptor)] = []
+  /// The selected partitions whose parents are not restored.
+  private(set) var detachedPartitions: [(partition: TableDescriptor, parent: TableDescriptor)] = []
   private var implicitTables: [Table] = []
   private let memory: MemoryReservation
 
@@ -160,6 +162,7 @@ final class BackedUpCatalog {
     for oid in oids {
       guard var table = objects[oid] as? TableDescriptor, let link = table.partitionOf, !included.contains(link.parent)
       else { continue }
+      if let parent = objects[link.parent] as? TableDescriptor { detachedPartitions.append((table, parent)) }
       table.removePartitionLink()
       objects[oid] = table
       for key in table.foreignKeys {

@@ -70,6 +70,11 @@ final class RestoredDefinitions {
       warnings.append(
         "\(backup.describe(child)) inherited from \(backup.describe(parent)), and only one of them was restored")
     }
+    for (partition, parent) in backup.detachedPartitions {
+      warnings.append(
+        "\(backup.describe(partition)) was a partition of \(backup.describe(parent)), and was restored as a table of its own; "
+          + "the parent does not have its rows until you run ALTER TABLE … ATTACH PARTITION")
+    }
     if destination.name.schema == nil {
       warnings += backup.publications.map { "publication \($0) was not restored" }
     }
