@@ -88,6 +88,16 @@ class Reading(OneNode):
         self.assertRegex(value(self.sql, "show filestore.as_of"), r"^@\d+$")
         self.assertEqual(self.rows("table timed"), [(1,)])
 
+    def test_a_value_of_type_interval_counts_from_the_statement(self):
+        self.commit("create table spanned (n int); insert into spanned values (1)")
+        time = marked_time(self.cluster, self.sql)
+        self.commit("update spanned set n = 2")
+        since = f"timestamptz '{time}' - statement_timestamp()"
+        self.assertEqual(self.rows(f"select * from fs_as_of(null::spanned, {since})"), [(1,)])
+        self.assertTrue(value(self.sql, f"select fs_snapshot_at({since}) < fs_last_commit()"))
+        self.assertIn("in the future", self.fails("22023", "select * from fs_as_of(null::spanned, interval '10 minutes')"))
+        self.fails("72000", "select * from fs_as_of(null::spanned, -interval '1 hour')")
+
     @marks.full
     def test_an_idle_node_marks_its_last_commit_without_another_request(self):
         self.commit("create table idle (n int)")

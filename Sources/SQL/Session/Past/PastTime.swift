@@ -19,13 +19,17 @@ package enum PastTime {
       }
       self = .snapshot(snapshot)
     case UInt8(ascii: "-"), UInt8(ascii: "+"):
-      let interval = try TextFormat.parse(Array(text.utf8), as: .interval, context).interval
-      guard interval.isFinite, let time = Int64(exactly: Int128(now) + interval.span) else {
-        throw SQLError.invalidParameter("invalid interval for a past time: \"\(text.prefix(100))\"")
-      }
-      self = .time(time)
+      self = try PastTime(TextFormat.parse(Array(text.utf8), as: .interval, context).interval, now: now)
     default: self = .time(try TextFormat.parse(Array(text.utf8), as: .timestamptz, context).int)
     }
+  }
+
+  /// The interval is added to `now`, so only a negative one is in the past. Throws 22023.
+  package init(_ interval: Interval, now: Int64) throws {
+    guard interval.isFinite, let time = Int64(exactly: Int128(now) + interval.span) else {
+      throw SQLError.invalidParameter("the interval for a past time is out of range")
+    }
+    self = .time(time)
   }
 
   /// Returns nil unless the text is `@` and a positive timestamp.

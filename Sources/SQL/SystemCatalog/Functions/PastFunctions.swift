@@ -12,10 +12,10 @@ enum PastFunctions {
       let next = try table.read(at: point(at: 1, of: call))
       return { try next().map { [$0] } }
     }
-    for type in [SQLType.text, .timestamptz, .int8] {
+    for type in [SQLType.text, .timestamptz, .interval, .int8] {
       table.add("fs_as_of", [.anyElement, type], .anyElement, [.stable, .runsStatements, .acceptsNull], body: rows)
     }
-    for type in [SQLType.text, .timestamptz] {
+    for type in [SQLType.text, .timestamptz, .interval] {
       table.add("fs_snapshot_at", [type], .int8, .volatile) { call in
         .int(Int64(try PastResolver(call.session).snapshot(at: point(at: 0, of: call)).rawValue))
       }
@@ -31,6 +31,7 @@ enum PastFunctions {
     guard !value.isNull else { throw SQLError(.nullValueNotAllowed, "the past time must not be null") }
     switch call.types[position] {
     case .timestamptz: return .time(value.int)
+    case .interval: return try PastTime(value.interval, now: call.context.statementTime)
     case .int8: return try PastTime("@\(value.int)", now: call.context.statementTime, call.context)
     default: return try PastTime(value.string, now: call.context.statementTime, call.context)
     }
