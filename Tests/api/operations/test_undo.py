@@ -81,6 +81,7 @@ class Case(unittest.TestCase):
         self.assertNotEqual(done.returncode, 0)
         self.assertRegex(done.stderr, message)
         self.assertNotRegex(done.stderr, r"sql\.\w+")
+        return done.stderr
 
     def assert_nothing_is_left(self, site):
         self.assertEqual(site.call("GET", "/v1/snapshots").json["snapshots"], [])
@@ -126,7 +127,8 @@ class Restore(Case):
         self.site.finish_sweeping()
         for name, point in points.items():
             with self.subTest(name):
-                self.fails("already exists.*--as", self.site, "restore", "--table", name, "--to", point)
+                error = self.fails("already exists.*--as", self.site, "restore", "--table", name, "--to", point)
+                self.assertEqual(error.count("--as"), 1, error)
                 self.restore(name, point, "--as", f"{name}_before")
                 self.assertEqual(self.site.rows(f"select count(*) from {name}_before where v = -k"), [(3000,)])
         self.assert_nothing_is_left(self.site)

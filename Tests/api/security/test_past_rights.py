@@ -149,6 +149,17 @@ class Matrix(unittest.TestCase):
             admin.execute("create or replace function f() returns text stable language sql as $$ select 'none' $$")
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, session.execute, "select warm.g()")
 
+    def test_the_hint_names_the_setting(self):
+        for schema, change in ("hint_column", "alter table t drop word"), ("hint_policy", "create policy p on t using (true)"):
+            create(schema, TABLE)
+            snapshot = last_commit()
+            admin.execute(change)
+            with self.subTest(change), postgres.connect(cluster, user=READER, password=cluster.make_token(READER)) as session:
+                session.execute(f"set filestore.as_of = '@{snapshot}'")
+                with self.assertRaises(psycopg.errors.InsufficientPrivilege) as caught:
+                    session.execute(f"table {schema}.t")
+                self.assertRegex(caught.exception.diag.message_hint, "^Set filestore.as_of to a time after")
+
     def test_only_a_superuser_reads_old_statistics(self):
         create("sampled", TABLE)
         admin.execute("analyze t")

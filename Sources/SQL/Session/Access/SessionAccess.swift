@@ -419,7 +419,8 @@ package final class SessionAccess {
       // A retry helps unless the client has chosen the snapshot.
       return SQLError(
         session.currentTransaction?.storage.fixedSnapshot == nil ? .serializationFailure : .insufficientPrivilege,
-        "the row-level security of \(object.description) has changed since the snapshot", hint: "Use a new snapshot.")
+        "the row-level security of \(object.description) has changed since the snapshot",
+        hint: SupersededDefinitions.hint(in: session.currentTransaction))
     }
     if requirement.unfilteredTable?.rowSecurity.isEnabled == true {
       return SQLError(

@@ -53,7 +53,13 @@ package final class SupersededDefinitions {
   static func error(about object: Securable, in transaction: SQLTransaction) -> SQLError {
     SQLError(
       transaction.storage.fixedSnapshot == nil ? .serializationFailure : .insufficientPrivilege,
-      "\(object.description) has been changed or dropped since the snapshot", hint: "Use a new snapshot.")
+      "\(object.description) has been changed or dropped since the snapshot", hint: hint(in: transaction))
+  }
+
+  /// Returns the remedy for a definition that has changed since the transaction's snapshot.
+  static func hint(in transaction: SQLTransaction?) -> String {
+    transaction?.readsPast == true
+      ? "Set filestore.as_of to a time after that change, or ask a superuser." : "Use a new snapshot."
   }
 
   /// Returns the latest definition of a routine, or nil if the routine has been dropped.

@@ -87,9 +87,10 @@ package final class HistoryRestorer {
 
   private func explained(_ error: any Error) -> any Error {
     guard var error = error as? CommandError else { return error }
+    // The server's hint has already advised another name.
     if error.outcome == .conditionFailed {
-      let hint = "Choose another name with --as, and copy back the rows that you need."
-      error.next = [error.next, hint].compactMap { $0 }.joined(separator: " ")
+      error.next = [error.next, "From such a copy, take back the rows that you need."].compactMap { $0 }.joined(
+        separator: " ")
     }
     error.next = error.next.map(Restorer.withUsersNames)
     return error
