@@ -376,7 +376,7 @@ components:
         shards:
           type: array
           description: The shards that have lost their quorum.
-          items: {type: object, properties: {id: *count, table: *textOrNull, preserved_through: *text, uncertain_entries: *count}}
+          items: {type: object, properties: {id: *count, table: *textOrNull, colocation: *text, preserved_through: *text, uncertain_entries: *count}}
     Node:
       type: object
       required: [id, address, member, version, state, replicas]

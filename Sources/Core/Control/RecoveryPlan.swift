@@ -10,8 +10,10 @@ struct RecoveryPlan {
   /// A shard that no survivor leads, or in which the survivors are not a majority of the voters.
   struct Shard {
     let id: ShardID
-    /// Nil for the catalog, and for a table that only other survivors know.
+    /// Nil for the catalog, for the shard of a colocation group, and for a table that only other survivors know.
     let table: String?
+    /// The group whose tables share the shard.
+    let colocation: String?
     /// Every write up to this version is preserved. Later writes may be lost even if they were acknowledged.
     let preservedThrough: Timestamp
     /// The number of later entries in the longest surviving log. It is unknown whether they were committed.
@@ -117,8 +119,10 @@ struct RecoveryPlan {
 extension RecoveryPlan.Shard {
   fileprivate init(_ id: ShardID, _ copies: [ReplicaStatus], table: Table?) {
     let (applied, last) = (copies.map(\.appliedIndex).max() ?? .zero, copies.map(\.lastIndex).max() ?? .zero)
+    let group = table?.description.isParent == true ? table?.description.colocation?.group : nil
     self.init(
-      id: id, table: table?.name, preservedThrough: copies.map(\.latestVersion).max() ?? .zero,
+      id: id, table: group == nil ? table?.name : nil, colocation: group,
+      preservedThrough: copies.map(\.latestVersion).max() ?? .zero,
       uncertainEntries: max(last, applied).rawValue - applied.rawValue)
   }
 
@@ -126,6 +130,7 @@ extension RecoveryPlan.Shard {
     var json = JSONObjectWriter()
     json.add("id", id.rawValue)
     json.add("table", table)
+    if let colocation { json.add("colocation", colocation) }
     json.add("preserved_through", preservedThrough.description)
     json.add("uncertain_entries", uncertainEntries)
     return json.finish()

@@ -29,13 +29,17 @@ class Recovery(unittest.TestCase):
     def test_the_lost_writes_match_the_report(self):
         cluster = self.cluster
         self.assertIn("all shards have a quorum", self.recover(2, "--lost", "n1,n2", "--yes").stderr)
+        self.assertEqual(cluster.call("POST", "/v1/sql", {"statement": "create table orders (k int)"}, node=3).status, 200)
         with Ledger(cluster, (1, 2)) as ledger:
             ledger.wait_for(30, 30)
             cluster.kill(3)
             ledger.wait_for(15, 30)
             cluster.kill(1, 2)
         cluster.start(3)
-        self.assertIn("lost: n1, n2", self.recover(0, "--plan").stdout)
+        plan = self.recover(0, "--plan").stdout
+        self.assertIn("lost: n1, n2", plan)
+        self.assertIn("(tables of filestore)", plan)
+        self.assertNotIn("fs_shared", plan)
         for unconfirmed in ((), ("--yes",), ("--lost", "n1", "--yes")):
             self.recover(2, *unconfirmed)
         report = json.loads(self.recover(0, "--lost", "n1,n2", "--yes", "--json").stdout)

@@ -117,13 +117,19 @@ struct RecoveryReport: Codable {
   struct Shard: Codable {
     var id: UInt64
     var table: String?
+    var colocation: String?
     var preservedThrough: String
     var uncertainEntries: UInt64
 
     enum CodingKeys: String, CodingKey {
-      case id, table
+      case id, table, colocation
       case preservedThrough = "preserved_through"
       case uncertainEntries = "uncertain_entries"
+    }
+
+    var contents: String {
+      if let colocation { return "(tables of \(Pretty.printable(colocation)))" }
+      return table ?? (id == 1 ? "(catalog)" : "(new)")
     }
   }
 
@@ -142,7 +148,7 @@ struct RecoveryReport: Codable {
   var lines: [String] {
     guard !shards.isEmpty else { return ["Nothing to recover: all shards have a quorum."] }
     let rows = shards.map {
-      ["\($0.id)", $0.table ?? ($0.id == 1 ? "(catalog)" : "(new)"), $0.preservedThrough, "\($0.uncertainEntries)"]
+      ["\($0.id)", $0.contents, $0.preservedThrough, "\($0.uncertainEntries)"]
     }
     let empty = shards.filter { $0.preservedThrough == "0" }.map(\.id)
     return ["survivors: \(survivors.joined(separator: ", ")); lost: \(lost.joined(separator: ", "))", ""]
