@@ -70,9 +70,9 @@ class Clones(Case):
             self.start_clone(copy, port)
         for copy in copies:
             cluster.wait(lambda: REJECTED in (copy / "out").read_text(), f"{copy.name} is rejected", seconds=30)
+        self.write("third")
         for copy in copies:
             cluster.wait(lambda: (copy / "out").read_text().count("closing the link to a peer") >= 2, f"{copy.name} closes its links", seconds=30)
-        self.write("third")
         for node in NODES:
             log = cluster.log_end(node, 10_000)
             self.assertNotIn(REJECTED, log)

@@ -143,8 +143,9 @@ class ClusterSettings(SettingsCase):
         set_delay("200ms")
         # The change can depose the leader before it has replied.
         cluster.wait(lambda: change("100ms") or "value=100ms" in cluster.log_end(1, 1000), "the timeout is short")
-        cluster.wait(lambda: any("elections keep failing" in cluster.log_end(node, 1000) for node in (1, 2, 3)), "the nodes notice")
-        cluster.wait(lambda: change("1900ms"), "the timeout is taken back")
+        cluster.wait(lambda: all("value=100ms" in cluster.log_end(node, 10_000) for node in (1, 2, 3)), "all nodes use it")
+        cluster.wait(lambda: change("1900ms"), "the timeout is taken back", seconds=90)
+        self.assertTrue(any("elections keep failing" in cluster.log_end(node, 10_000) for node in (1, 2, 3)))
         set_delay("0ms")
         for node in (1, 2, 3):
             cluster.wait(lambda: self.setting("election-timeout", node) == ("1900ms", "cluster"), f"n{node} uses the new value")

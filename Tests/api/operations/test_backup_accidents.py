@@ -226,7 +226,13 @@ class DamagedBackup(DamageCase):
 
     def test_prune_keeps_the_last_good_backup(self):
         self.damage()
-        self.site.cluster.wait(lambda: self.offline("prune", "--keep", "1s").returncode == 1, "prune has examined the damaged backup")
+
+        def has_examined_the_damaged_backup():
+            done = self.offline("prune", "--keep", "1s", "--json")
+            return done.returncode == 1 or json.loads(done.stdout)["removed"] > 0
+
+        self.site.cluster.wait(has_examined_the_damaged_backup, "the first full backup is old enough to be pruned")
+        self.assertEqual(len(list(self.backups.glob("00000001-*.manifest"))), 1, "the only intact full backup is kept")
         self.assertRegex(self.offline("prune", "--keep", "1s").stderr, "older backups were kept, because .* is damaged")
         target = Site(self)
         target.fscluster("restore", self.backups)
