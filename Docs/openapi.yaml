@@ -1761,7 +1761,7 @@ paths:
                              readers: *diagnosticList, object_names: *diagnosticList, backlogs: *diagnosticList, usage: *diagnosticList,
                              most_sessions: {type: object}, failing_subscriptions: *diagnosticList, contained_traps: *diagnosticList,
                              most_sql_memory: {type: object}, stalls: *diagnosticList, failing_expiry: *diagnosticList, stuck_leases: *diagnosticList,
-                             apply_delays: *diagnosticList, wrong_clock: {type: object},
+                             apply_delays: *diagnosticList, wrong_clock: {type: object}, evicted_tables: *diagnosticList,
                              lost_consumers: *diagnosticList, failed_backups: *diagnosticList, failing_logins: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
@@ -1785,6 +1785,10 @@ paths:
                 properties:
                   missing: *diagnosticLines
                   history_seconds: {type: integer, format: int64, minimum: 0, description: How far back all tables can be read.}
+                  evicted_tables:
+                    type: array
+                    description: The roles and databases some of whose dropped or replaced tables a limit has removed early.
+                    items: {type: object, properties: {user: *text, database: *text}}
                   warnings:
                     type: array
                     items:

@@ -74,6 +74,12 @@ package struct WorkloadReport: Decodable {
     var idle: UInt64
   }
 
+  /// A limit has removed some of the tables that a role had dropped or replaced in a database.
+  package struct Eviction: Decodable, Equatable {
+    package var user: String
+    package var database: String
+  }
+
   struct Disk: Decodable {
     var shortage: String?
     var dataBytes: UInt64
@@ -96,6 +102,7 @@ package struct WorkloadReport: Decodable {
   var retainedBytes: UInt64
   /// How far back all shards of the lane can be read.
   package var historyMs: UInt64?
+  package var evictedTables: [Eviction]?
   var backlogs: [Backlog]?
   var usage: [Usage]?
   var failingSubscriptions: [FailingSubscription]?

@@ -218,6 +218,22 @@ class Limits(Case):
         site.call("PUT", "/v1/settings/history-retention", {"value": "1s"})
         site.cluster.wait(lambda: site.stored("t") == 1, "the others have expired")
 
+    def test_a_role_displaces_only_its_own_tables_and_status_names_it(self):
+        site = Site(self.addCleanup, retired_tables="4")
+        site.sql.execute("create role tester login; grant create on schema public to tester")
+        point = site.commit("create table precious as select 1 as k")
+        site.sql.execute("drop table precious")
+        site.finish_sweeping()
+        self.assertNotIn("removed some tables early", self.succeeds(site, "status"))
+        with postgres.connect(site.cluster, user="tester", password=site.cluster.make_token("tester")) as tester:
+            for _ in range(8):
+                tester.execute("create table scratch (k int)")
+                tester.execute("drop table scratch")
+        site.cluster.wait(lambda: site.stored("scratch") + site.stored("precious") == 4, "only four tables are kept")
+        self.succeeds(site, "restore", "--table", "precious", "--to", point)
+        self.assertEqual(site.rows("table precious"), [(1,)])
+        self.assertIn("early that were dropped or replaced by role tester in database filestore.", " ".join(self.succeeds(site, "status").split()))
+
     def test_a_backup_leaves_out_retired_storage_and_its_restore_is_not_prevented_by_any(self):
         site = Site(self.addCleanup)
         backups = self.enterContext(tempfile.TemporaryDirectory(prefix="filestore-backup-"))

@@ -11,8 +11,7 @@ import FSEncoding
   package static let leasesName = "sql.leases"
   /// The value of `fs-schema` that shows these tables instead of SQL's.
   package static let storageSchema = "fs_storage"
-  /// The start of the keys of a catalog's records of retained storage. A value is the name of a stored table that a copy of the
-  /// cluster can leave out, or is empty.
+  /// The start of the keys of a catalog's records of retained storage. Each value is a `RetentionRecord`.
   package static let retainedPrefix = "retained/"
   /// Ends an encoded key.
   package static let keyTerminator: [UInt8] = [0, 1]

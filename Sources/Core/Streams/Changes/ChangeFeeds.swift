@@ -237,7 +237,9 @@ package final class ChangeFeeds {
     var retained: Set<[UInt8]> = []
     run.cover(catalogs.map { ChangeSpan([$0], start: start, end: prefixEnd(start)) }, with: { .scan(at: timestamp) }) {
       response in
-      for row in response.changes.compactMap(\.after) { retained.insert(Array(KeyValueTable.value(in: row))) }
+      for row in response.changes.compactMap(\.after) {
+        retained.insert(Array(RetentionRecord(Array(KeyValueTable.value(in: row))).storage.utf8))
+      }
     } then: {
       done(tables.filter { !retained.contains(Array(name($0).utf8)) })
     }

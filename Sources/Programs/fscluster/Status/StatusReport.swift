@@ -113,6 +113,7 @@ struct StatusReport {
       rewritten += scrub.damageRewritten
     }
     if found > 0 { result.append("Scrub: damage found \(found), rewritten \(rewritten).") }
+    if let line = warnings.evictionSummary { result.append(line) }
     if let line = check?.summary(at: .now) { result.append(line) }
     if let line = backups?.summary(at: BackupPoint.currentTime) { result.append(line) }
     return result

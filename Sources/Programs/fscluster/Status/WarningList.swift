@@ -12,6 +12,11 @@ struct WarningList: Codable {
     var table: String?
   }
 
+  struct Eviction: Codable {
+    var user: String
+    var database: String
+  }
+
   var warnings: [Entry] = []
   /// The nodes that did not report.
   var missing: [String] = []
@@ -19,10 +24,20 @@ struct WarningList: Codable {
   var error: String?
   /// How far back all tables can be read. Nil before cluster version 4.
   var historySeconds: UInt64?
+  /// The roles and databases some of whose dropped or replaced tables were removed before their time.
+  var evictedTables: [Eviction]?
 
   enum CodingKeys: String, CodingKey {
     case warnings, missing, error
     case historySeconds = "history_seconds"
+    case evictedTables = "evicted_tables"
+  }
+
+  var evictionSummary: String? {
+    guard let evictedTables else { return nil }
+    let holders = evictedTables.map { "role \($0.user) in database \($0.database)" }.joined(separator: ", ")
+    return Pretty.printable(
+      "History: a limit has removed some tables early that were dropped or replaced by \(holders).")
   }
 
   /// Uses a short timeout, because the rest of the status is useful without the warnings.

@@ -553,7 +553,8 @@ struct SchemaEditor {
     guard let name, let id = StorageName.parse(name)?.id else { return }
     try write(.claim(id), nil)
     guard node.engine.retainsStorage, !id.isTemporary, node.directory.clusterVersion >= .fourth else { return }
-    try write(.retained(id), withItsTable ? Array(name.utf8) : [])
+    let record = RetentionRecord(storage: withItsTable ? name : "", role: node.loginUser)
+    try write(.retained(id), record.value)
   }
 }
 

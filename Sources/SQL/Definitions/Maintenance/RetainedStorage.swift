@@ -47,21 +47,23 @@ final class RetainedStorage {
   /// other lanes, because the limits concern all of them together.
   func notice(_ unused: [Table], of database: DatabaseDescriptor, token: String, in catalog: CatalogTable) throws {
     guard node.directory.clusterVersion >= .fourth, unused.contains(where: isUnknown) else { return }
-    var found: [(id: OID, stored: Table)] = []
+    var found: [(id: OID, stored: Table, role: String)] = []
     let states = try node.autonomously { storage in
-      var ids: [OID] = []
+      var records: [(id: OID, role: String)] = []
       try storage.scan(catalog.retained, .never) { page in
-        for case (.retained(let id), _) in page.compactMap(catalog.decode) { ids.append(id) }
+        for case (.retained(let id), let value) in page.compactMap(catalog.decode) {
+          records.append((id, RetentionRecord(value).role))
+        }
       }
-      found = ids.flatMap { id in
+      found = records.flatMap { id, role in
         let tables = node.directory.tables(withPrefix: StorageName.start(token: token, id: id))
-        return tables.filter(isUnknown).map { (id: id, stored: $0) }
+        return tables.filter(isUnknown).map { (id: id, stored: $0, role: role) }
       }
       return try found.isEmpty ? [] : storage.inspect(found.map { catalog.key(.retained($0.id)) }, .snapshot)
     }
-    for ((id, stored), state) in zip(found, states) {
+    for ((id, stored, role), state) in zip(found, states) {
       let candidate = RetirementLimits.Candidate(
-        retiredAt: state.version ?? .zero, seenAt: node.host.now, bytes: 0)
+        retiredAt: state.version ?? .zero, seenAt: node.host.now, bytes: 0, role: role, database: database.name)
       kept[stored.name] = Entry(stored: stored, database: database, id: id, candidate: candidate)
     }
   }
@@ -75,22 +77,16 @@ final class RetainedStorage {
     for entry in Array(kept.values) where directory.table(entry.stored.id) == nil { kept[entry.stored.name] = nil }
     if limits.count > 0 { measure() }
     let entries = Array(kept.values)
-    var stays = [Bool](repeating: false, count: entries.count)
-    func admit(_ positions: [Int], within limits: RetirementLimits) {
-      let verdicts = limits.admitted(positions.map { entries[$0].candidate }, at: node.host.now)
-      for (position, verdict) in zip(positions, verdicts) { stays[position] = verdict }
-    }
-    // The count is a limit for each database, so that the test suite of one does not displace the tables of the others.
-    for positions in Dictionary(grouping: entries.indices, by: { entries[$0].database.oid }).values {
-      admit(positions, within: limits)
-    }
-    let shared = RetirementLimits(time: limits.time, count: .max, bytes: limits.bytes)
-    admit(entries.indices.filter { stays[$0] }, within: shared)
+    let now = node.host.now
+    let stays = limits.admitted(entries.map(\.candidate), at: now)
     var claims: [(database: DatabaseDescriptor, claim: CatalogKey)] = []
     for (entry, stays) in zip(entries, stays) where !stays {
       kept[entry.stored.name] = nil
       released.insert(entry.stored.name)
       claims.append((entry.database, .claim(entry.id)))
+      let end = entry.candidate.seenAt + limits.time
+      guard now < end else { continue }
+      node.engine.sweeps.noteEviction(of: entry.candidate.role, in: entry.database.name, until: end)
     }
     publish()
     return claims

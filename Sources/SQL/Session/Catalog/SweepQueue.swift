@@ -40,6 +40,14 @@ package final class SweepQueue: Sendable {
     }
   }
 
+  /// A limit has removed stored tables that a role had dropped or replaced, before their time was over.
+  package struct Eviction: Sendable {
+    package let role: String
+    package let database: String
+    /// When the last of them would have been removed in any case.
+    var end: Instant
+  }
+
   private let contents = SessionMutex(Contents())
   private let retainedStorage = SessionMutex(Retained?.none)
 
@@ -47,6 +55,27 @@ package final class SweepQueue: Sendable {
   package var retained: Retained? {
     get { retainedStorage.withLock { $0 } }
     set { retainedStorage.withLock { $0 = newValue } }
+  }
+
+  private let recentEvictions = SessionMutex([Eviction]())
+  private static let evictionsMax = 20
+
+  /// At most one for each role and database. The latest is the last.
+  package var evictions: [Eviction] { recentEvictions.withLock { $0 } }
+
+  package func noteEviction(of role: String, in database: String, until end: Instant) {
+    recentEvictions.withLock { evictions in
+      var eviction = Eviction(role: role, database: database, end: end)
+      if let position = evictions.firstIndex(where: { $0.role == role && $0.database == database }) {
+        eviction.end = max(end, evictions.remove(at: position).end)
+      }
+      evictions.append(eviction)
+      if evictions.count > Self.evictionsMax { evictions.removeFirst() }
+    }
+  }
+
+  package func forgetEvictions(endedAt now: Instant) {
+    recentEvictions.withLock { evictions in evictions.removeAll { $0.end <= now } }
   }
 
   /// A survey replaces any further candidates.

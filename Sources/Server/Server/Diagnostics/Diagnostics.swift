@@ -106,6 +106,7 @@ final class Diagnostics {
     if let clock = ClockReport(node: node).problem { json.add("wrong_clock", json: clock) }
     if case let delays = applyDelays.json, !delays.isEmpty { json.add("apply_delays", delays) }
     if case let traps = clients.containedTraps, !traps.isEmpty { json.add("contained_traps", traps) }
+    if case let evicted = clients.evictedTables, !evicted.isEmpty { json.add("evicted_tables", evicted) }
     if node.settings.me.node.isHost, case let failing = passwords.failingLogins, !failing.isEmpty {
       json.add("failing_logins", failing)
     }

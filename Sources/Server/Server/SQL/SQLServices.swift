@@ -66,4 +66,5 @@ package protocol ClientWorkload: WorkloadContext {
   var failingExpiry: [[UInt8]] { get }
   var lostConsumers: [[UInt8]] { get }
   var containedTraps: [[UInt8]] { get }
+  var evictedTables: [[UInt8]] { get }
 }

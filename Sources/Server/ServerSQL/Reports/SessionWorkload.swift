@@ -72,6 +72,15 @@ struct SessionWorkload: ClientWorkload {
   /// The ledger is the whole node's, so only the first lane reports it.
   var containedTraps: [[UInt8]] { isFirstLane ? sql.shared.traps.rows : [] }
 
+  var evictedTables: [[UInt8]] {
+    sql.engine.sweeps.evictions.map { eviction in
+      var json = JSONObjectWriter()
+      json.add("user", eviction.role)
+      json.add("database", eviction.database)
+      return json.finish()
+    }
+  }
+
   // MARK: - Names
 
   /// The meaning of a locked key.

@@ -79,6 +79,22 @@ final class WarningHandler {
     json.add("warnings", json: findings.json)
     json.add("missing", missing)
     if let reach = reports.compactMap(\.historyMs).min() { json.add("history_seconds", reach / 1_000) }
+    if case let evicted = evictedTables(in: reports), !evicted.isEmpty { json.add("evicted_tables", evicted) }
     return Reply(outcome: .result, body: json.finish())
+  }
+
+  /// Several lanes can report the same role and database.
+  private static func evictedTables(in reports: [WorkloadReport]) -> [[UInt8]] {
+    var distinct: [WorkloadReport.Eviction] = []
+    for eviction in reports.flatMap({ $0.evictedTables ?? [] })
+    where distinct.count < 20 && !distinct.contains(eviction) {
+      distinct.append(eviction)
+    }
+    return distinct.map { eviction in
+      var json = JSONObjectWriter()
+      json.add("user", eviction.user)
+      json.add("database", eviction.database)
+      return json.finish()
+    }
   }
 }

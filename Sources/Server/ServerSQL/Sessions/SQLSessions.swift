@@ -319,6 +319,7 @@ final class SQLSessions: SessionRunner {
 
   func releaseUnused(at now: Instant) {
     scheduler.releaseUnused(at: now)
+    engine.sweeps.forgetEvictions(endedAt: now)
     if sweeper != nil, engine.sweeps.retained?.exceeds(node.retirementLimits(), at: now) == true { sweep() }
   }
 

@@ -9,8 +9,8 @@ extension Cluster {
   package func retainedStorage(among stored: [String], at snapshot: UInt64?) throws(CommandError) -> Set<String> {
     var names: Set<String> = []
     for catalog in stored where KeyValueTable.isCatalog(catalog) {
-      for name in try retentionRecords(of: catalog, at: snapshot).values.values {
-        names.insert(String(decoding: name, as: UTF8.self))
+      for value in try retentionRecords(of: catalog, at: snapshot).values.values {
+        names.insert(RetentionRecord(value).storage)
       }
     }
     return names

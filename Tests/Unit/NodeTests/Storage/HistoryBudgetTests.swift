@@ -76,6 +76,24 @@ import Testing
     #expect(admitted([(20, 60), (20, 101)]) == [true, false])
   }
 
+  @Test func theLargestUserOfRetiredStorageLosesItsTables() {
+    /// The tables are listed from the oldest to the newest.
+    func admitted(_ tables: [(role: String, database: String, bytes: UInt64, shards: Int)]) -> [Bool] {
+      let candidates = tables.enumerated().map { position, table in
+        RetirementLimits.Candidate(
+          retiredAt: Timestamp(UInt64(position + 1)), seenAt: .zero, bytes: table.bytes, shards: table.shards,
+          role: table.role, database: table.database)
+      }
+      return RetirementLimits(time: .seconds(10), count: 2, bytes: 100).admitted(candidates, at: .zero)
+    }
+    #expect(admitted([("ann", "a", 1, 0), ("bob", "a", 1, 0), ("bob", "a", 1, 0)]) == [true, false, true])
+    #expect(admitted([("ann", "a", 40, 0), ("bob", "b", 90, 0)]) == [true, false])
+    #expect(admitted([("ann", "a", 40, 0), ("ann", "b", 90, 0)]) == [true, false])
+    #expect(admitted([("ann", "a", 40, 0), ("bob", "b", 35, 0), ("bob", "c", 35, 0)]) == [true, false, true])
+    #expect(admitted([("ann", "a", 1, 1), ("bob", "b", 1, 1_000), ("bob", "c", 1, 1_000)]) == [true, false, true])
+    #expect(admitted([("ann", "a", 1, 0), ("ann", "b", 1, 0), ("ann", "b", 1, 0)]) == [true, true, true])
+  }
+
   @Test func retiredTablesAreBoundedByTheirShards() {
     func admitted(_ shards: [Int]) -> [Bool] {
       let candidates = shards.enumerated().map { position, count in
