@@ -439,7 +439,7 @@ package final class Client {
       switch connection.silence.advance(by: interval) {
       case .wait: break
       case .ping: connection.http.http2.ping()
-      case .giveUp: end(connection, "the node did not respond to a ping", now)
+      case .disconnect: end(connection, "the node did not respond to a ping", now)
       }
     }
   }

@@ -3,13 +3,13 @@ import FSPrimitives
 /// Decides when a silent node gets a ping, and when it counts as failed. A time in which the client has not run does not count.
 struct SilenceTimer {
   enum Step {
-    case wait, ping, giveUp
+    case wait, ping, disconnect
   }
 
   private var silence = Nanoseconds.zero
 
   private static let pingAfter = Nanoseconds.seconds(2)
-  private static let giveUpAfter = Nanoseconds.seconds(5)
+  private static let disconnectAfter = Nanoseconds.seconds(5)
   /// A longer time between two calls is a pause of the client.
   private static let intervalMax = Nanoseconds.milliseconds(100)
 
@@ -17,7 +17,7 @@ struct SilenceTimer {
   mutating func advance(by interval: Nanoseconds) -> Step {
     let wasPinged = silence >= Self.pingAfter
     silence = silence + min(interval, Self.intervalMax)
-    if silence >= Self.giveUpAfter { return .giveUp }
+    if silence >= Self.disconnectAfter { return .disconnect }
     return silence >= Self.pingAfter && !wasPinged ? .ping : .wait
   }
 }

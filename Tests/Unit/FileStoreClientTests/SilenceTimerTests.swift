@@ -8,7 +8,7 @@ import Testing
     var timer = SilenceTimer()
     let steps = (1...50).map { _ in timer.advance(by: .milliseconds(100)) }
     #expect(steps.indices.filter { steps[$0] == .ping } == [19])
-    #expect(steps.firstIndex(of: .giveUp) == 49)
+    #expect(steps.firstIndex(of: .disconnect) == 49)
   }
 
   @Test func aPauseOfTheClientDoesNotCount() {

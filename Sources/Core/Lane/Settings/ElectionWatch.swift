@@ -7,7 +7,7 @@ import FSRaft
 /// that keep passing without a commit show that the nodes reach each other, but too slowly. A partition or a lost quorum begins no terms.
 struct ElectionWatch {
   /// Elections count as failing after this many terms without a commit, and this long after the first of them. The time is the longer
-  /// condition, so that all nodes conclude at about the same moment.
+  /// condition, so that all nodes conclude at about the same time.
   private static let termsMin = 3
   private static let timeMin = Nanoseconds.seconds(6)
 

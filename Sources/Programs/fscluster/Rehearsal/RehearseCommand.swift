@@ -54,7 +54,7 @@ struct RehearseCommand: ParsableCommand {
     }
   }
 
-  /// It restores the latest point as an operator would. That includes `point`, which was the latest a moment ago.
+  /// It restores the latest point as an operator would. That includes `point`, which was the latest when the command began.
   private func rehearse(through point: BackupPoint, on node: ScratchNode) throws(CommandError) -> Summary {
     let key = backups.encryptionKeyFile.map { ["--encryption-key-file=\($0)"] } ?? []
     let started = Monotonic.now()

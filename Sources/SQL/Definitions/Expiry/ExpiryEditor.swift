@@ -18,7 +18,7 @@ struct ExpiryEditor: TableOptionEditor {
       isRevoked = table.isExpiryRevoked
     }
 
-    /// An interval that stayed would surprise whoever chooses the next column.
+    /// The interval is reset too, because it would otherwise apply to the next column that is chosen.
     mutating func resetColumn() {
       column = nil
       options.intervalSeconds = nil

@@ -56,7 +56,7 @@ final class PlanningScope {
       styles.intervals.rawValue, settings.planCacheMode.rawValue,
     ]
     Self.append(texts + names.catalog.hidden, to: &bytes)
-    // Routines remember what they have authorized in a scope, and each read of the past has to compare their code anew.
+    // Routines remember what they have authorized in a scope, and each read of the past has to compare their code again.
     if transaction.readsPast { bytes.appendLittleEndian(transaction.storage.beginTimestamp?.rawValue ?? 0) }
     key = Key(
       catalog: transaction.stored, database: transaction.database.oid, directoryGeneration: generation, bytes: bytes)

@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSSQLTypes
 
-/// Inserts rows that are due in a moment, in minutes or in days, and runs the job of expiry on all nodes, one of which has a wrong
+/// Inserts rows that are due in seconds, in minutes or in days, and runs the job of expiry on all nodes, one of which has a wrong
 /// clock (`WallClocks`).
 ///
 /// - No row is deleted before the true time has reached its time plus the table's interval.

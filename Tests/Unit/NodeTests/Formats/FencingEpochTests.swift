@@ -7,7 +7,7 @@ import Testing
     try #require(FencingEpoch(value: text)).continued(in: Generation(generation), wallMilliseconds: time).base
   }
 
-  @Test func onlyANewHistoryRaisesTheEpoch() throws {
+  @Test func theEpochRisesOnlyWhenAHistoryBegins() throws {
     #expect(try (0...5).map { try base(after: "7 2", in: $0, at: 9_000) } == [7, 7, 7, 7, 9_000, 9_000])
   }
 
