@@ -1,5 +1,6 @@
 """The memory budget: its default, the size of an empty node, and nodes that run under a control group's limit."""
 
+import contextlib
 import json
 import os
 import random
@@ -12,7 +13,7 @@ import unittest
 
 import marks
 import postgres
-from client import Database
+from client import Client, Connections, Database, Problem
 from cluster import FILESTORED, Cluster
 from ledger import Ledger
 
@@ -107,11 +108,46 @@ class DefaultBudget(MemoryCase):
 @marks.full
 @marks.alone
 class HugePages(MemoryCase):
+    scanner = None
+
     def mappings(self):
         """Returns the first node's mappings as (permissions, name, start address, kilobytes in anonymous huge pages)."""
         found = re.findall(r"^(\w+)-\w+ (\S+) \S+ \S+ \d+ *(.*)$(?s:.*?)^AnonHugePages: +(\d+)",
                            read(f"/proc/{self.cluster.processes[1].pid}/smaps"), re.M)
         return [(permissions, name, int(start, 16), int(huge)) for start, permissions, name, huge in found]
+
+    def cpu_seconds(self):
+        """Returns the CPU time of the first node's first lane."""
+        pid = self.cluster.processes[1].pid
+        fields = read(f"/proc/{pid}/task/{pid}/stat").rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+    def failed_allocations(self):
+        return int(dict(line.split() for line in read("/proc/vmstat").splitlines())["thp_collapse_alloc_failed"])
+
+    def keep_busy(self):
+        """Sends scans to the first node until the test ends. They wait for no disk, and cost the node more than the client."""
+        batch = {"operations": [{"op": "put", "table": "data", "key": key, "row": {"v": "v"}} for key in range(5000)]}
+        self.cluster.wait(lambda: self.cluster.call("POST", "/v1/batch", batch).status == 200, "the table has rows")
+        self.is_finished = threading.Event()
+        connections = Connections(self.cluster)
+        client = Client(connections, "data").using({"fs-read": "follower"})
+        self.cluster.wait(lambda: client.call("GET", "/v1/tables/data/rows?limit=5000").json["rows"], "n1 has the rows")
+
+        def scan():
+            while not self.is_finished.is_set():
+                with contextlib.suppress(ConnectionError, Problem):
+                    client.call("GET", "/v1/tables/data/rows?limit=5000")
+            connections.close()
+
+        self.scanner = threading.Thread(target=scan)
+        self.scanner.start()
+
+    def tearDown(self):
+        if self.scanner:
+            self.is_finished.set()
+            self.scanner.join()
+        super().tearDown()
 
     def test_a_busy_node_has_its_heap_in_huge_pages_and_its_code_aligned(self):
         modes = "/sys/kernel/mm/transparent_hugepage/enabled"
@@ -123,13 +159,19 @@ class HugePages(MemoryCase):
         self.cluster.start()
         self.cluster.wait_ready()
         self.assertEqual(self.cluster.call("POST", "/v1/tables", DATA).status, 201)
-        batch = {"operations": [{"op": "put", "table": "data", "key": key, "row": {"v": "v"}} for key in range(5000)]}
-
-        def has_huge_heap():
-            self.cluster.call("POST", "/v1/batch", batch, node=1)
-            return any(name == "[heap]" and huge > 0 for _, name, _, huge in self.mappings())
-
-        self.cluster.wait(has_huge_heap, "the heap has huge pages")
+        self.keep_busy()
+        failures = self.failed_allocations()
+        # A node asks for huge pages after a second in which it has used 5 % of a core. On a loaded machine, not every second is one.
+        busy_seconds = 0
+        deadline = time.monotonic() + 600
+        while not any(name == "[heap]" and huge > 0 for _, name, _, huge in self.mappings()):
+            if busy_seconds == 30 and self.failed_allocations() > failures:
+                self.skipTest("the kernel has no free huge page")
+            self.assertLess(busy_seconds, 30, "the heap of a busy node gets huge pages")
+            self.assertLess(time.monotonic(), deadline, "the node gets a tenth of a core")
+            start, used = time.monotonic(), self.cpu_seconds()
+            time.sleep(1)
+            busy_seconds += self.cpu_seconds() - used > 0.1 * (time.monotonic() - start)
         # Whether the code gets huge pages also depends on the file system.
         code = [start for permissions, name, start, _ in self.mappings() if "x" in permissions and name == os.path.realpath(FILESTORED)]
         self.assertEqual([start % (2 * MIB) for start in code], [0])

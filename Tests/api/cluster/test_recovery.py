@@ -7,7 +7,7 @@ import os
 import subprocess
 import unittest
 
-from cluster import FSCLUSTER, Cluster
+from cluster import FSCLUSTER, Cluster, retry
 from ledger import Ledger
 
 
@@ -21,8 +21,14 @@ class Recovery(unittest.TestCase):
         self.assertEqual(cluster.call("POST", "/v1/tables", table).status, 201)
 
     def recover(self, code, *arguments):
+        """A survivor rejects the command until it has noticed that its leaders are gone."""
         command = [FSCLUSTER, "recover", "--directory", self.cluster.path, *arguments]
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
+
+        def attempt():
+            done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
+            return "was just in contact" not in done.stderr and done
+
+        done = retry("see the survivors lose their leaders", attempt)
         self.assertEqual(done.returncode, code, done.stderr)
         return done
 
