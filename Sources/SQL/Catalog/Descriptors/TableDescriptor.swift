@@ -37,10 +37,12 @@ package struct TableDescriptor: Codable, Sendable {
     var isExpiryRevoked: Bool?
     var expiryOptions: ExpiryOptions?
     var temporaryGrants: AccessList?
+    var rewrite: PendingRewrite?
+    var isGeneratedPartition: Bool?
 
     private enum CodingKeys: CodingKey {
       case partitionKey, partitionOf, parents, children, publications, typedStorage, sharding
-      case temporaryGrants, expiryColumn, isExpiryRevoked, expiryOptions
+      case temporaryGrants, expiryColumn, isExpiryRevoked, expiryOptions, rewrite, isGeneratedPartition
       case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
@@ -173,6 +175,17 @@ package struct TableDescriptor: Codable, Sendable {
   package var isExpiryRevoked: Bool {
     get { fields.value.isExpiryRevoked == true }
     set { fields.value.isExpiryRevoked = newValue ? true : nil }
+  }
+  /// Set while the table takes part in an online rewrite. It is recorded from cluster version 4.
+  package var rewrite: PendingRewrite? {
+    get { fields.value.rewrite }
+    set { fields.value.rewrite = newValue }
+  }
+  /// Whether this is a partition that the distribution of a table has created. Its root then stands for it towards users. It is
+  /// recorded from cluster version 4.
+  package var isGeneratedPartition: Bool {
+    get { fields.value.isGeneratedPartition == true }
+    set { fields.value.isGeneratedPartition = newValue ? true : nil }
   }
   /// Set for a materialized view.
   package var materialized: MaterializedQuery? {
