@@ -2,7 +2,7 @@ import FSSQLTypes
 
 extension CatalogEntry {
   /// The OIDs of the other objects on which this one or its parts depend. Some may be repeated.
-  var dependencies: [OID] {
+  package var dependencies: [OID] {
     let own = oid
     var found: [OID] = []
     forEachDependency { dependency in

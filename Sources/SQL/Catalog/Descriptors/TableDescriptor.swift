@@ -181,6 +181,8 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.rewrite }
     set { fields.value.rewrite = newValue }
   }
+  /// See `PendingRewrite.gate`. Every writer reads it, so it copies nothing for an unmarked table.
+  package var rewriteGate: OID? { fields.value.rewrite.isSet ? fields.value.rewrite?.gate : nil }
   /// Whether this is a partition that the distribution of a table has created. Its root then stands for it towards users. It is
   /// recorded from cluster version 4.
   package var isGeneratedPartition: Bool {

@@ -6,6 +6,14 @@ package struct PendingRewrite: Codable, Sendable {
   package var job: OID
   /// Where the table's rows are copied. Nil if the table stores no rows, or keeps its storage.
   package var target: RewriteTarget?
+  /// What the exchange makes of the table and of those below it. Nil if the table stays as it is, or if an ancestor's outcome covers it.
+  package var outcome: RewriteOutcome?
+  /// All tables of the job, in the order in which they are marked. Only the first of them has this list.
+  package var members: [RewriteMember]?
+  /// Set if the job has several tables. A transaction locks the catalog's row for this OID, which is empty, before any of them.
+  package var gate: OID?
+  /// True if the exchange drops the table or changes its columns or its key, so that no new object may use it. Otherwise nil.
+  package var rejectsDependents: Bool?
 
   package init(job: OID, target: RewriteTarget? = nil) {
     self.job = job

@@ -127,6 +127,7 @@ final class CatalogObject: Sendable {
     case .routine(let routine): groups += [.routines, .routines(in: routine.schema), .routines(named: routine.name)]
     case .table(let table):
       groups += (table.constraintNames + [table.storage] + table.indexes.compactMap(\.storage)).map(ObjectGroup.named)
+      if table.rewrite != nil { groups.append(.markedTables) }
       if let link = table.partitionOf { groups.append(.partitions(of: link.parent)) }
       if table.partitionOf != nil, table.isHashed { groups.append(.hashedPartitions) }
       if table.conversion != nil { groups.append(.convertedTables) }
@@ -159,7 +160,7 @@ struct ObjectName {
 /// A set of objects that `CatalogIndex` can list.
 struct ObjectGroup: Hashable {
   private enum Kind: UInt64 {
-    case addOns, addOnsInSchema, operators, partitions, hashedPartitions, publications
+    case addOns, addOnsInSchema, operators, partitions, hashedPartitions, publications, markedTables
     case databases, schemas, types, convertedTables, relationsInSchema, typesInSchema, dependents, users, named
     case routines, routinesInSchema, routinesNamed, implicitTableUsers, securedTables, tablesWithExpiry
   }
@@ -176,6 +177,7 @@ struct ObjectGroup: Hashable {
   static let tablesWithExpiry = ObjectGroup(.tablesWithExpiry)
   static let publications = ObjectGroup(.publications)
   static let hashedPartitions = ObjectGroup(.hashedPartitions)
+  static let markedTables = ObjectGroup(.markedTables)
   static let addOns = ObjectGroup(.addOns)
   /// It also has the casts.
   static let operators = ObjectGroup(.operators)

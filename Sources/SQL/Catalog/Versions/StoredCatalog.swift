@@ -17,6 +17,8 @@ package final class StoredCatalog: Sendable {
   /// Set if the catalog also has a session's temporary objects or adopted definitions: the same version without them.
   package let shared: StoredCatalog?
   package let size: CatalogSize
+  /// Whether any table takes part in an online rewrite.
+  package let hasMarkedTables: Bool
   let index: CatalogIndex
   private let statisticsByTable: SortedMap<OID, CatalogObject>
 
@@ -30,6 +32,7 @@ package final class StoredCatalog: Sendable {
     version: [UInt8]?, isProvisional: Bool, _ index: CatalogIndex, _ statistics: SortedMap<OID, CatalogObject>,
     size: CatalogSize, shared: StoredCatalog? = nil
   ) {
+    hasMarkedTables = index.hasMembers(.markedTables)
     self.size = size
     self.shared = shared
     self.version = version

@@ -117,6 +117,28 @@ final class CatalogLocks {
 
   // MARK: - Changes beside writers
 
+  /// Locks the objects of each round in turn. If one is not available soon, it releases all and starts again (`YieldingLock`).
+  ///
+  /// Before it queues for the first time, it also waits for the present holders of `others`. Throws 55P03 after `lock_timeout`, or 57014.
+  func lockYielding(
+    _ rounds: [[OID]], _ mode: LockMode, awaiting others: [OID], in table: CatalogTable, as catalog: StoredCatalog,
+    _ storage: StorageTransaction, _ node: NodeClient
+  ) throws {
+    var remaining = others
+    try YieldingLock(storage: storage, node: node).acquire(mode) {
+      let awaited = (rounds.first ?? []) + exchange(&remaining, with: [])
+      return Self.detachedTables(of: awaited, in: catalog, node).map(SchemaEpoch.schemaKey)
+        + awaited.map { table.key(.object($0)) }
+    } by: { request in
+      for oids in rounds {
+        let keys = oids.map { table.key(.object($0)) }
+        // An earlier attempt may have completed this round, and then released it.
+        for key in keys { forgetLock(on: key) }
+        try lock(keys, request, as: catalog, storage, node)
+      }
+    }
+  }
+
   /// Notes the mode that the commit needs for a locked descriptor.
   func deferUpgrade(of oid: OID, to mode: LockMode) {
     if !upgrades.contains(where: { $0.oid == oid && $0.mode == mode }) { upgrades.append((oid, mode)) }

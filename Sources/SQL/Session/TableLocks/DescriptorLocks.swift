@@ -134,6 +134,18 @@ final class DescriptorLocks {
     }
   }
 
+  /// Locks the gate of an online rewrite (Docs/Decisions/0331). It must precede the lock on any table of that rewrite, and so it is
+  /// not left to the next request. It may wait, and throw `StaleCatalog`.
+  @inline(never) func pass(gate: OID, in table: CatalogTable, as catalog: StoredCatalog, _ storage: StorageTransaction)
+    throws
+  {
+    guard !isLocked(gate, in: catalog) else { return }
+    lock(gate, .keyShare, in: table, as: catalog, storage)
+    guard !isLocked(gate, in: catalog) else { return }
+    try storage.checkPreconditions()
+    settlePending(areTaken: true)
+  }
+
   /// Like `lock`, for a table whose rows are in `stored`, which is detached or grouped. It may wait, and throw `StaleCatalog`.
   func lock(
     _ oid: OID, _ mode: LockMode, bySchemaKeyOf stored: TableID, isGrouped: Bool, in table: CatalogTable,

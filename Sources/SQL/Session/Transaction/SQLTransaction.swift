@@ -483,6 +483,7 @@ package final class SQLTransaction {
   private func arrangeLocks(on tables: [OID], _ mode: LockMode, prefersSchemaKeys: Bool) throws {
     let table = try catalogTable()
     for oid in tables {
+      if let gate = rewriteGate(of: oid) { try locks.descriptors.pass(gate: gate, in: table, as: stored, storage) }
       if prefersSchemaKeys, let id = groupedStorage(of: oid) {
         try locks.descriptors.lock(oid, mode, bySchemaKeyOf: id, isGrouped: true, in: table, as: stored, storage)
       } else {
@@ -490,6 +491,10 @@ package final class SQLTransaction {
       }
     }
     for oid in tables where mode == .share { try stored.table(oid).map(passFence) }
+  }
+
+  @inline(__always) private func rewriteGate(of oid: OID) -> OID? {
+    stored.hasMarkedTables ? stored.table(oid)?.rewriteGate : nil
   }
 
   private func groupedStorage(of oid: OID) -> TableID? {
@@ -500,6 +505,8 @@ package final class SQLTransaction {
   func unlockedDescriptors(among tables: [OID], prefersSchemaKeys: Bool) -> [[UInt8]] {
     guard let table = try? catalogTable() else { return [] }
     return tables.compactMap { oid -> [UInt8]? in
+      // Such a table must not be locked in advance, because its gate comes first.
+      if let gate = rewriteGate(of: oid), !locks.descriptors.isLocked(gate, in: stored) { return nil }
       guard prefersSchemaKeys, let id = groupedStorage(of: oid) else {
         return locks.descriptors.keyToLock(oid, in: table, as: stored)
       }
@@ -560,6 +567,11 @@ package final class SQLTransaction {
   /// Locks rows of a catalog. The lock on a table's descriptor is the lock on the table.
   package func lockCatalogRows(_ keys: [[UInt8]], _ lock: SessionLock) throws {
     try locks.catalogRows.lock(keys, lock, as: stored, storage, node)
+  }
+
+  /// Locks objects for a schema change without holding up newer writers behind older ones. See `CatalogLocks.lockYielding`.
+  package func lockYielding(_ rounds: [[OID]], _ mode: LockMode, awaiting others: [OID] = []) throws {
+    try locks.catalogRows.lockYielding(rounds, mode, awaiting: others, in: catalogTable(), as: stored, storage, node)
   }
 
   // MARK: - Nested statements

@@ -31,6 +31,7 @@ package final class TransactionLocks {
   @inline(__always) func lock(
     _ table: TableDescriptor, _ mode: LockMode, at location: CatalogLocation, as catalog: StoredCatalog
   ) throws {
+    if let gate = table.rewriteGate { try descriptors.pass(gate: gate, in: location.table, as: catalog, storage) }
     if let id = groupedStorage(of: table, in: location.directory) {
       try descriptors.lock(
         table.oid, mode, bySchemaKeyOf: id, isGrouped: true, in: location.table, as: catalog, storage)

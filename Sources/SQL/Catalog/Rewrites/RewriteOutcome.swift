@@ -1,0 +1,50 @@
+import FSEncoding
+import FSPrimitives
+import FSSQLTypes
+
+/// What the exchange of an online rewrite makes of one table and of the partitions below it. It is complete from the start of the job,
+/// so the exchange decides nothing and creates no storage.
+package struct RewriteOutcome: Codable, Sendable {
+  /// The descriptors that the exchange saves, parents first. Those with unknown OIDs are new partitions.
+  package var successors: [TableDescriptor]
+  /// The partitions that it drops.
+  package var dropped: [OID]
+  /// The stored tables that were created for the successors and the target. They are released if the job ends without an exchange.
+  package var storage: [String]
+  /// The target of the sources below the table. Nil if the table is its own source, or if those have their own outcomes.
+  package var targetBelow: RewriteTarget?
+
+  package init(successors: [TableDescriptor], dropped: [OID], storage: [String]) {
+    self.successors = successors
+    self.dropped = dropped
+    self.storage = storage
+  }
+}
+
+/// A table of an online rewrite, as the job has found it.
+package struct RewriteMember: Codable, Sendable, Equatable {
+  package var table: OID
+  /// A hash of the definition. It reveals a change between the planning and the marking.
+  package var fingerprint: UInt64
+
+  package init(_ table: TableDescriptor) {
+    var definition = table
+    definition.revision = 0
+    definition.rewrite = nil
+    self.table = table.oid
+    fingerprint = definition.json.withBytes { stableHash($0) }
+  }
+}
+
+extension StoredCatalog {
+  /// The tables that take part in online rewrites, sorted by OID.
+  package var markedTables: [TableDescriptor] { index.members(of: .markedTables).compactMap { $0.table } }
+
+  /// Returns the tables of a job in the order in which they are marked, or nil if the job has marked none or has lost one.
+  package func members(ofRewrite job: OID) -> [TableDescriptor]? {
+    guard let members = markedTables.lazy.compactMap({ $0.rewrite?.job == job ? $0.rewrite?.members : nil }).first
+    else { return nil }
+    let tables = members.compactMap { table($0.table) }
+    return tables.count == members.count ? tables : nil
+  }
+}
