@@ -20,6 +20,7 @@
 // - Editors/: one editor for each kind of object, and LOCK TABLE.
 // - Propagation/: applies a change to the partitions and inheritors below a table.
 // - Reactions/: what slots, feeds, fences, expiry and foreign keys do after any change.
+// - Rewrites/: online rewrites, which change a type, a key or the distribution of a table while its writers continue.
 // - Partitions/: attaches and detaches partitions.
 // - Inheritance/: INHERITS and [NO] INHERIT.
 // - Access/: roles and privileges.

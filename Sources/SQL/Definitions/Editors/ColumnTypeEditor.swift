@@ -21,9 +21,22 @@ struct ColumnTypeEditor {
     return zip(table.columns, ids).filter { _, id in read.contains { $0.contains(id) } }.map(\.0.name)
   }
 
-  /// Applies the type changes of one statement together, so each USING clause sees the original row.
-  func setTypes(_ changes: [(column: String, change: Syntax.TypeChange)], of oid: OID) throws {
-    let old = try editor.lockTable(oid)
+  /// A table with new types, and the way to its new rows.
+  struct Retyping {
+    var table: TableDescriptor
+    let binder: Binder
+    /// The columns of an old row, and the values of the new one.
+    let ids: [ColumnID]
+    let values: [Expression]
+    /// The positions of the columns that were named.
+    let changed: [Int]
+
+    /// Whether a column's values stay the same, in the same stored form.
+    func keepsValues(at position: Int) -> Bool { ColumnTypeEditor.keepsValues(values[position], of: ids[position]) }
+  }
+
+  /// Checks the type changes of one statement, and changes nothing. Each USING clause sees the original row.
+  func retyping(_ old: TableDescriptor, by changes: [(column: String, change: Syntax.TypeChange)]) throws -> Retyping {
     var table = old
     let binder = Binder(editor.statement, names: editor.names)
     let (scope, ids) = binder.scope(for: old)
@@ -46,12 +59,21 @@ struct ColumnTypeEditor {
       values[position] = try conversion(of: source, to: table.columns[position], binder)
       changed.append(position)
     }
-    for position in changed { try checkDependents(of: old.columns[position], in: oid) }
+    for position in changed { try checkDependents(of: old.columns[position], in: old.oid) }
     try rebindExpressions(of: &table, changed: changed.map { table.columns[$0] })
+    return Retyping(table: table, binder: binder, ids: ids, values: values, changed: changed)
+  }
+
+  /// Applies the type changes of one statement together.
+  func setTypes(_ changes: [(column: String, change: Syntax.TypeChange)], of oid: OID) throws {
+    let old = try editor.lockTable(oid)
+    let retyping = try retyping(old, by: changes)
+    var table = retyping.table
+    let changed = retyping.changed
     let keepsOrder = old.allIndexes.elementsEqual(table.allIndexes) {
       $0.columns.map(\.collator) == $1.columns.map(\.collator)
     }
-    let keepsRows = table.fitsStorage && keepsOrder && changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
+    let keepsRows = table.fitsStorage && keepsOrder && changed.allSatisfy(retyping.keepsValues)
     let converted = changed.filter { position in
       let (before, after) = (old.columns[position].type, table.columns[position].type)
       let keepsType = before == after || before.category == .string && after.category == .string
@@ -63,7 +85,7 @@ struct ColumnTypeEditor {
     if keepsRows {
       try validateChecks(of: table, afterChangingTypesOf: old)
     } else {
-      try TableEditor(editor).rewrite(old, as: &table, values: (ids, values))
+      try TableEditor(editor).rewrite(old, as: &table, values: (retyping.ids, retyping.values))
     }
     try editor.save(.table(table))
     for column in changed.map({ table.columns[$0] }) {
@@ -110,7 +132,9 @@ struct ColumnTypeEditor {
       case .trigger: user = "a trigger"
       case .generatedColumn: user = "a generated column"
       case .publishedTable: user = "a publication"
-      case .partitionKey: preconditionFailure("a column of the partition key has been rejected")
+      case .partitionKey:
+        // Only an online rewrite gets here, and it converts the key.
+        continue
       case .partition, .child, .typedTable, .addOn, .type, .attribute, .domainCheck, .column, .publishedSchema:
         preconditionFailure("this kind of dependent uses no column")
       }

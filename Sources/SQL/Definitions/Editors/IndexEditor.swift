@@ -44,6 +44,14 @@ struct IndexEditor {
 
   /// Returns an index without storage. The label is the last part of a generated name.
   func define(_ syntax: Syntax.Index, on table: TableDescriptor, label: String) throws -> IndexDescriptor {
+    var index = try describe(syntax, on: table, label: label)
+    index.name = try editor.claimName(syntax.name, of: table, label == "pkey" ? [] : syntax.nameParts, label)
+    index.oid = try editor.allocateOID(in: table.oid)
+    return index
+  }
+
+  /// Like `define`, but the index has neither a name nor an OID.
+  func describe(_ syntax: Syntax.Index, on table: TableDescriptor, label: String) throws -> IndexDescriptor {
     guard syntax.columns.count + syntax.included.count <= 32 else {
       throw SQLError(.tooManyColumns, "cannot use more than 32 columns in an index")
     }
@@ -84,10 +92,6 @@ struct IndexEditor {
     try Self.check(binder.rule(for: index, of: table, columns: ids))
     try CollationEditor.assignCollators(to: &index, boundAs: binder.rule(for: index, of: table, columns: ids), binder)
     try editor.depend(on: index.usedObjects)
-    (index.name, index.oid) = (
-      try editor.claimName(syntax.name, of: table, label == "pkey" ? [] : syntax.nameParts, label),
-      try editor.allocateOID(in: table.oid)
-    )
     return index
   }
 

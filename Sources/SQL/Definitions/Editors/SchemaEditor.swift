@@ -24,6 +24,8 @@ struct SchemaEditor {
   var createsUnloggedTable = false
   /// Set for a change that does not concern the running statements, which may therefore be using the changed table.
   var admitsActiveQueries = false
+  /// Set for the changes that an online rewrite makes to its own tables.
+  var isOnlineRewrite = false
   /// The parameters in WITH of the table that is being created. Its sharding is needed before it gets storage.
   var tableParameters: [Syntax.StorageParameter] = []
   /// See `Syntax.Definition.hasShortSteps`. Such a change also takes no snapshot until it reads rows.
@@ -273,6 +275,7 @@ struct SchemaEditor {
         throw SQLError(.insufficientPrivilege, "permission denied: \"\(name.name)\" is a system catalog")
       }
       try require(right, to: relation)
+      try RewriteReaction(editor: self).checkEarly(changeOf: oid, with: right)
       guard oid != locked else { return relation }
       let isDropped = if case .drop = right { true } else { false }
       if !isDropped, oid >= TableDescriptor.firstImplicitOID, let table = names.catalog.table(oid) {
@@ -366,6 +369,7 @@ struct SchemaEditor {
     switch entry {
     case .table(let table):
       precondition(!table.isImplicit && table.fitsStorage, "a table is registered or rewritten before it is saved")
+      try RewriteReaction(editor: self).checkKeepsColumns(table)
       try TypeUsers(of: table.oid, self).save(entry, columns: table.columns)
     case .view(let view): try TypeUsers(of: view.oid, self).save(entry, columns: view.columns)
     case .type(let type): try TypeUsers(of: type.oid, self).save(entry, columns: type.columns)

@@ -22,6 +22,7 @@ extension SchemaEditor {
     [
       SlotReaction(editor: self), FeedReaction(editor: self), ReplicaReaction(editor: self),
       FenceReaction(editor: self), ForeignKeyReaction(editor: self), ExpiryReaction(editor: self),
+      RewriteReaction(editor: self),
     ]
   }
 

@@ -27,6 +27,8 @@ struct ForeignKeyReaction: CatalogReaction {
   }
 
   func react(to change: CatalogChange) throws {
+    // An exchange keeps every foreign key and the values of its columns, as `AlterationDesigner` has proved.
+    guard !editor.isOnlineRewrite else { return }
     for (parent, update) in referenceUpdates(after: change) { try apply(update, to: parent) }
     var validated: Set<OID> = []
     for recheck in rechecks(after: change) { try run(recheck, validated: &validated) }

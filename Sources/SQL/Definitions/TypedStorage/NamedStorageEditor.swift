@@ -38,11 +38,7 @@ struct NamedStorageEditor {
   )
     throws
   {
-    for column in table.columns where column.defaultValue?.text.utf8.contains(0) == true {
-      throw SQLError(
-        .characterNotInRepertoire, "cannot rewrite table \"\(old.name)\"",
-        detail: "The default of column \"\(column.name)\" contains the character U+0000.")
-    }
+    try Self.checkCanReplace(old, becoming: table)
     let storage = try transaction.layout(of: old).stored
     try seal(storage, of: old)
     // A feed whose cursor is older than the new storage may lack changes of the old one, and fails.
@@ -52,6 +48,15 @@ struct NamedStorageEditor {
       from: editor.access.securable(.table(old)), to: editor.access.securable(.table(table)))
     table.conversion = try inheritRecords(from: storage, of: old, for: table)
     table.conversion?.lineage = try editor.node.readRetention().lineage(of: storage.id)?.rawValue
+  }
+
+  /// Throws 22021 for a default that only named storage can have.
+  static func checkCanReplace(_ old: TableDescriptor, becoming table: TableDescriptor) throws {
+    for column in table.columns where column.defaultValue?.text.utf8.contains(0) == true {
+      throw SQLError(
+        .characterNotInRepertoire, "cannot rewrite table \"\(old.name)\"",
+        detail: "The default of column \"\(column.name)\" contains the character U+0000.")
+    }
   }
 
   /// Deletes all rows without firing a trigger or maintaining an index. The table keeps its fast path and its feeds.

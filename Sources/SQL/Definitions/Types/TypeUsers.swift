@@ -51,6 +51,13 @@ struct TypeUsers {
     return Set(found).sorted()
   }
 
+  /// Throws 0A000 unless the object can get these columns without a look at other objects.
+  func checkHasNoUsers(becoming columns: [ColumnDescriptor]) throws {
+    try checkConstants(becoming: columns)
+    guard let user = users.first, let type = catalog.stored.userType(object) else { return }
+    throw Self.inUse(type.name, by: editor.names.describe(object: user))
+  }
+
   /// Saves the object with these columns. With `cascades`, the views and expressions that need a dropped column are dropped too. Throws 0A000, 2BP01,
   /// 42P16 or 54001.
   func save(_ entry: CatalogEntry, columns: [ColumnDescriptor], cascades: Bool = false) throws {

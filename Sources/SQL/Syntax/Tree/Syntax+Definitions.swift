@@ -356,3 +356,7 @@ package enum CheckOption: String, Codable, Sendable {
   /// Also those of the views below it.
   case cascaded
 }
+
+extension Syntax.IndexColumn {
+  package init(_ value: Syntax.Expression) { self.init(value: value) }
+}

@@ -1,0 +1,96 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+
+/// Keeps the tables of an online rewrite as the job has found them (Docs/Internals/Online-rewrites.md).
+///
+/// A drop is the exception. It releases the new storage of the dropped tables, and the job then ends and unmarks the others.
+struct RewriteReaction: CatalogReaction {
+  let editor: SchemaEditor
+  private var catalog: StoredCatalog { editor.names.catalog.stored }
+
+  /// Throws 55006.
+  func react(to change: CatalogChange) throws {
+    guard !editor.isOnlineRewrite else { return }
+    for table in change.tables {
+      guard let old = table.old, let mark = old.rewrite else { continue }
+      if let new = table.new {
+        guard isHarmless(from: old, to: new, job: mark.job) else { throw SQLError.beingRewritten(old, by: mark.job) }
+      } else {
+        try editor.discardStorage(mark.outcome?.storage ?? [])
+      }
+    }
+    guard catalog.hasMarkedTables else { return }
+    // TRUNCATE can keep a table's descriptor.
+    for table in change.storage.truncations.flatMap({ $0.tables }) { try checkIsNotMarked(table) }
+    for table in change.tables {
+      guard let new = table.new, new.partitionOf?.parent != table.old?.partitionOf?.parent else { continue }
+      for link in [table.old?.partitionOf, new.partitionOf] {
+        try link.flatMap { catalog.table($0.parent) }.map(checkIsNotMarked)
+      }
+    }
+    for object in change.objects { try checkNewDependencies(of: object) }
+  }
+
+  /// Rejects a statement that only an owner can run before it waits for the table's writers and reads its rows. Throws 55006.
+  func checkEarly(changeOf oid: OID, with right: SchemaEditor.Right) throws {
+    guard editor.transaction.stored.hasMarkedTables, !editor.isOnlineRewrite, let table = catalog.table(oid) else {
+      return
+    }
+    switch right {
+    case .ownership, .maintenance: try checkIsNotMarked(table)
+    case .drop, .privilege, .references: break
+    }
+  }
+
+  /// A descriptor whose target has other columns cannot even be read again, so it must not be saved. Throws 55006.
+  func checkKeepsColumns(_ table: TableDescriptor) throws {
+    guard let model = table.rewrite?.target?.destinations.first?.table else { return }
+    if Set(model.columns.map { $0.name }) != Set(table.columns.map { $0.name }) { try checkIsNotMarked(table) }
+  }
+
+  private func checkIsNotMarked(_ table: TableDescriptor) throws {
+    if let job = table.rewrite?.job { throw SQLError.beingRewritten(table, by: job) }
+  }
+
+  /// A table may get a new revision, and lose a table that refers to it. Once the job has lost a table, the others may also lose
+  /// the parts that have depended on that one, unless their writers need those for the new storage.
+  private func isHarmless(from old: TableDescriptor, to new: TableDescriptor, job: OID) -> Bool {
+    guard Set(old.referencedBy).isSuperset(of: new.referencedBy) else { return false }
+    var expected = old
+    expected.revision = new.revision
+    expected.referencedBy = new.referencedBy
+    if catalog.members(ofRewrite: job) == nil {
+      expected.foreignKeys = new.foreignKeys
+      expected.triggers = new.triggers
+      expected.rowSecurity = new.rowSecurity
+      for position in zip(old.columns.indices, new.columns.indices).map(\.0) {
+        expected.columns[position].defaultValue = new.columns[position].defaultValue
+      }
+    }
+    return expected.json == new.json
+  }
+
+  /// A new foreign key changes the referenced table, so only the copies in new partitions get here. They are harmless.
+  private func checkNewDependencies(of object: CatalogChange.Versions<CatalogEntry>) throws {
+    var known: Set<Dependency> = []
+    object.old?.forEachDependency { known.insert($0) }
+    var used: [OID] = []
+    object.new?.forEachDependency { dependency in
+      if case .foreignKey = dependency.dependent.part { return }
+      if !known.contains(dependency) { used.append(dependency.referent.object) }
+    }
+    for oid in used {
+      guard let table = catalog.table(oid), table.rewrite?.rejectsDependents == true else { continue }
+      try checkIsNotMarked(table)
+    }
+  }
+}
+
+extension SQLError {
+  static func beingRewritten(_ table: TableDescriptor, by job: OID) -> SQLError {
+    SQLError(
+      .objectInUse, "table \"\(table.name)\" is being rewritten",
+      hint: "Wait for job \(job) in fs_rewrites, or end it with CALL fs_cancel_rewrite(\(job)).")
+  }
+}
