@@ -315,6 +315,8 @@
     case slotReleasesUnconfirmed = "slot-releases-unconfirmed"
     /// Updates that exchange unique values are decoded as updates.
     case slotIgnoresUniqueOrder = "slot-ignores-unique-order"
+    /// A slot sends the writes to the new storage of an online rewrite as changes of the table.
+    case slotSendsRewriteCopy = "slot-sends-rewrite-copy"
     /// A transaction does not record the versions of a published row that it has replaced itself.
     case ownVersionNotRecorded = "own-version-not-recorded"
     /// A rollback to a savepoint keeps the records of the changes that it undoes.

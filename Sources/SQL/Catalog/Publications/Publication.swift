@@ -70,21 +70,34 @@ package struct Publication: Codable, Sendable {
 
   /// Returns nil unless the publication includes the table or one of its ancestors.
   package func route(of table: TableDescriptor, in catalog: StoredCatalog) -> Route? {
-    guard table.isPublishable else { return nil }
+    guard catalog.standIn(for: table).isPublishable else { return nil }
     let lineage: [TableDescriptor] = [table] + catalog.ancestors(of: table)
     guard let top = lineage.lastIndex(where: { includes(schema: $0.schema) || membership(of: $0) != nil }) else {
       return nil
     }
-    let height = usesPartitionRoot ? top : 0
+    // A distributed table stands for its partitions, whatever the option says.
+    let own = lineage.firstIndex { !$0.isGeneratedPartition } ?? 0
+    let height = usesPartitionRoot ? max(top, own) : own
     let shown = lineage[height]
     // A table that is also published through its schema has no filter.
     return Route(table: shown, height: height, membership: includes(schema: shown.schema) ? nil : membership(of: shown))
   }
 
+  /// Whether changes can be sent under the name of a table. Those of a partitioned table otherwise have the names of its partitions.
+  package func canPresent(_ table: TableDescriptor, in catalog: StoredCatalog) -> Bool {
+    usesPartitionRoot || !table.isPartitioned || catalog.isDistributed(table)
+  }
+
+  /// Whether PostgreSQL accepts the definition only with `publish_via_partition_root`. That is the case if a distributed table has a
+  /// column list or a filter.
+  package func needsPartitionRoot(in catalog: CatalogSnapshot) -> Bool {
+    catalog.tables(using: oid).contains { $0.isPartitioned && membership(of: $0)?.isWholeTable == false }
+  }
+
   /// Returns the tables under whose names rows are sent.
   package func routes(in catalog: CatalogSnapshot) -> [Route] {
     catalog.tables.compactMap { (table: TableDescriptor) -> Route? in
-      guard usesPartitionRoot || !table.isPartitioned, let route = route(of: table, in: catalog.stored) else {
+      guard canPresent(table, in: catalog.stored), let route = route(of: table, in: catalog.stored) else {
         return nil
       }
       return route.height == 0 ? route : nil

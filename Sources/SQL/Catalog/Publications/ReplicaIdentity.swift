@@ -29,10 +29,11 @@ package final class UnpublishableChanges: Sendable {
 
   private init(_ errors: [(event: TriggerEvent, error: SQLError)]) { self.errors = errors }
 
-  /// Returns nil if the table accepts all changes. For a partitioned table, the leaves decide.
-  package static func of(_ table: TableDescriptor, in catalog: StoredCatalog) -> UnpublishableChanges? {
+  /// Returns nil if the table accepts all changes. For a partitioned table that is not distributed, the leaves decide.
+  package static func of(_ changed: TableDescriptor, in catalog: StoredCatalog) -> UnpublishableChanges? {
+    let table = catalog.standIn(for: changed)
     var errors: [(event: TriggerEvent, error: SQLError)] = []
-    for publication in catalog.publications where !table.isPartitioned {
+    for publication in catalog.publications where !table.isPartitioned || catalog.isDistributed(table) {
       guard let route = publication.route(of: table, in: catalog), let (state, detail) = obstacle(of: table, on: route)
       else {
         continue

@@ -45,4 +45,37 @@ extension StoredCatalog {
     }
     return found
   }
+
+  /// Like `standIn(for:of:)` for an index.
+  package func standIn(for key: ForeignKeyDescriptor, of table: TableDescriptor) -> ForeignKeyDescriptor {
+    guard table.isGeneratedPartition else { return key }
+    var found = key
+    for level in ancestors(of: table) {
+      guard let original = level.foreignKeys.first(where: { $0.oid == found.inheritedFrom }) else { break }
+      found = original
+      if !level.isGeneratedPartition { break }
+    }
+    return found
+  }
+}
+
+extension SQLError {
+  /// Returns the error for a change that would make a generated partition differ from its table.
+  package static func generatedPartition(_ partition: TableDescriptor, cannot action: String, in catalog: StoredCatalog)
+    -> SQLError
+  {
+    let name = catalog.standIn(for: partition).name
+    return SQLError(
+      .wrongObjectType, "cannot \(action) \"\(partition.name)\", which is a partition of distributed table \"\(name)\"",
+      hint: "Use table \"\(name)\" itself. fs_undistribute removes its partitions.")
+  }
+}
+
+extension TableDescriptor {
+  /// Whether `next`, which is the following version of this table and has other storage, is the result of an online rewrite.
+  package func isExchanged(for next: TableDescriptor) -> Bool {
+    guard let rewrite else { return false }
+    if isPartitioned || next.isPartitioned { return true }
+    return rewrite.target?.destinations.contains { $0.table.storage == next.storage } == true
+  }
 }

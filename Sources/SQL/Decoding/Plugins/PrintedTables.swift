@@ -50,19 +50,24 @@ final class PrintedTables<Printed> {
   }
 
   /// Returns nil for an unlogged table, or if `prepare` does. Records the read in the audit log, and throws 58030 if that fails.
-  func printed(_ table: TableDescriptor, prepare: (NameResolver) throws -> Printed?) throws -> Printed? {
-    if let known = tables[table.oid] { return known }
-    statement.charge(work: Self.columnWork * table.columns.count)
+  ///
+  /// `prepare` gets the table that stands for the changed one.
+  func printed(_ changed: TableDescriptor, prepare: (TableDescriptor, NameResolver) throws -> Printed?) throws
+    -> Printed?
+  {
+    if let known = tables[changed.oid] { return known }
+    statement.charge(work: Self.columnWork * changed.columns.count)
     let names = NameResolver(
       intermediateCatalog ?? transaction.catalog, database: statement.database.name, searchPath: searchPath)
-    let found: Printed? = table.isPublishable ? try prepare(names) : nil
+    let table = names.catalog.stored.standIn(for: changed)
+    let found: Printed? = table.isPublishable ? try prepare(table, names) : nil
     if found != nil {
       let read = Requirement(
         object: Securable(Relation.table(table), in: access.identity.database), privileges: .select)
       try access.recordAccess([read], statement: "logical replication")
     }
     if tables.count >= Self.tablesMax { tables = [:] }
-    tables[table.oid] = .some(found)
+    tables[changed.oid] = .some(found)
     return found
   }
 }

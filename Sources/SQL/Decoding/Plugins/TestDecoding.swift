@@ -82,8 +82,8 @@ final class TestDecoding: OutputPlugin {
     hasSentBegin = true
   }
 
-  private func printed(_ table: TableDescriptor) throws -> Table? {
-    try tables.printed(table) { names in
+  private func printed(_ changed: TableDescriptor) throws -> Table? {
+    try tables.printed(changed) { table, names in
       let identity = ReplicaIdentity(of: table)
       return Table(
         descriptor: table, name: Quoting.identifier(names.schemaName(of: table)) + "." + Quoting.identifier(table.name),
@@ -95,7 +95,7 @@ final class TestDecoding: OutputPlugin {
   private func encode(truncationOf truncated: [DecodedTruncation], at lsn: LogSequenceNumber, _ emit: Emit) throws {
     var names: [String] = []
     var options: TruncateOptions = [.cascade, .restartIdentity]
-    for truncation in truncated {
+    for truncation in truncated where truncation.isVisible {
       guard let table = try printed(truncation.table) else { continue }
       names.append(table.name)
       options.formIntersection(truncation.options)

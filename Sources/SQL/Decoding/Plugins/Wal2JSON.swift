@@ -44,7 +44,7 @@ final class Wal2JSON: OutputPlugin {
     case .catalog(let catalog): tables.use(catalog)
     case .change(let change): if !change.isSuperseded { try encode(change, emit) }
     case .truncate(let truncated, let lsn):
-      for truncation in truncated where options.actions.contains(.truncate) {
+      for truncation in truncated where truncation.isVisible && options.actions.contains(.truncate) {
         if let table = try printed(truncation.table) { try format.truncate(table, at: lsn, emit) }
       }
     case .message(let message): if options.includes(messagePrefix: message.prefix) { try encode(message, emit) }
@@ -57,7 +57,7 @@ final class Wal2JSON: OutputPlugin {
     guard options.actions.contains(action), let table = try printed(change.table) else { return }
     guard action == .insert || table.hasIdentity else {
       return notices.add(
-        "skipping a change of table \"\(change.table.name)\", which has no replica identity", .warning,
+        "skipping a change of table \"\(table.descriptor.name)\", which has no replica identity", .warning,
         severity: .warning)
     }
     let rows = try change.rows()
@@ -82,8 +82,8 @@ final class Wal2JSON: OutputPlugin {
     }
   }
 
-  private func printed(_ table: TableDescriptor) throws -> Wal2JSONTable? {
-    try tables.printed(table) { names in
+  private func printed(_ changed: TableDescriptor) throws -> Wal2JSONTable? {
+    try tables.printed(changed) { table, names in
       guard options.includes(schema: names.schemaName(of: table), table: table.name) else { return nil }
       return try Wal2JSONTable(table, options, names, statement)
     }

@@ -29,7 +29,7 @@ final class PublishedTable {
     _ table: TableDescriptor, by publications: [Publication], in catalog: CatalogSnapshot, _ statement: StatementContext
   ) throws {
     var routes: [(events: [TriggerEvent], route: Publication.Route)] = []
-    for publication in publications where publication.usesPartitionRoot || !table.isPartitioned {
+    for publication in publications where publication.canPresent(table, in: catalog.stored) {
       if let route = publication.route(of: table, in: catalog.stored) { routes.append((publication.events, route)) }
     }
     guard let top = routes.max(by: { $0.route.height < $1.route.height })?.route else { return nil }

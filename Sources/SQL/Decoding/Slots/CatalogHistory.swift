@@ -33,6 +33,8 @@ final class CatalogHistory {
   private var layouts: [TableID: TableLayout?] = [:]
   /// Likewise for recorded changes in key-value storage.
   private var recordedLayouts: [TableID: TableLayout?] = [:]
+  /// The results of `isUnattached`. Never iterated.
+  private var unattached: [TableID: Bool] = [:]
 
   /// Starts at the restart position of a slot in the session's database. Throws `SlotLoss`.
   init(of slot: SlotRecord, _ node: NodeClient, _ statement: StatementContext) throws {
@@ -75,6 +77,7 @@ final class CatalogHistory {
     generation += 1
     layouts = [:]
     recordedLayouts = [:]
+    unattached = [:]
   }
 
   var snapshot: CatalogSnapshot {
@@ -90,8 +93,36 @@ final class CatalogHistory {
     if let table = snapshot.table(storedIn: storage), table.materialized == nil {
       layout = TableLayout(table, index: table.primaryKey, in: storage)
     }
+    #if PLANTED_BUGS
+      if PlantedBug.slotSendsRewriteCopy.isPlanted, layout == nil { layout = layoutOfCopy(in: storage) }
+    #endif
     layouts[storage.id] = .some(layout)
     return layout
+  }
+
+  #if PLANTED_BUGS
+    private func layoutOfCopy(in storage: Table) -> TableLayout? {
+      for source in snapshot.tables {
+        guard var table = source.rewrite?.target?.destinations.first(where: { $0.table.storage == storage.name })?.table
+        else { continue }
+        table.oid = source.oid
+        table.name = source.name
+        table.publications = source.publications
+        table.partitionOf = source.partitionOf
+        table.isGeneratedPartition = source.isGeneratedPartition
+        return TableLayout(table, index: table.primaryKey, in: storage)
+      }
+      return nil
+    }
+  #endif
+
+  /// Whether a stored table belongs to no table yet, because an online rewrite or a restore is filling it.
+  func isUnattached(_ storage: Table) -> Bool {
+    if let known = unattached[storage.id] { return known }
+    let result =
+      layout(of: storage) == nil && StorageName.isStored(storage.name) && stored.table(owning: storage.name) == nil
+    unattached[storage.id] = result
+    return result
   }
 
   /// Returns the layout for a recorded change. Its stored table may have no net effects, or may have been truncated since, so the table's
@@ -136,6 +167,7 @@ final class CatalogHistory {
       guard case .table(let table)? = stored.relation(oid), table.materialized == nil else { continue }
       effects.add(table, previous: old.table(oid), copies)
     }
+    effects.addDistributedTables(in: stored)
     return effects
   }
 }
@@ -149,12 +181,24 @@ extension CatalogHistory.Effects {
     if StorageName.isRestored(table.storage) { restored.append(table) }
     // The rows of a new table are insertions, unless it replaces an implicit table.
     guard old != nil || table.conversion != nil else { return }
+    // The new storage of an online rewrite has the same rows already.
+    guard old?.isExchanged(for: table) != true else { return }
     let source = old.map(StorageCopies.id) ?? StorageCopies.namedStorageID
     let origin = StorageCopies.origin(of: table, in: copies)
     if origin == source {
       rewritten.insert(table.oid)
     } else {
       truncated.append(DecodedTruncation(table: table, options: TruncateOptions(origin: origin)))
+    }
+  }
+
+  /// A rewrite can keep the empty storage of a distributed table. If its partitions count as truncated, so does the table.
+  fileprivate mutating func addDistributedTables(in catalog: StoredCatalog) {
+    var known = Set(truncated.map { $0.table.oid })
+    for truncation in truncated where !truncation.isVisible {
+      let table = catalog.standIn(for: truncation.table)
+      guard known.insert(table.oid).inserted else { continue }
+      truncated.append(DecodedTruncation(table: table, options: truncation.options))
     }
   }
 }

@@ -124,6 +124,12 @@ final class ChangeRound {
     return next.change
   }
 
+  /// Returns the stored table of a transaction's next change, which stays in the round. Returns nil after its last change.
+  func nextTable(of commit: Commit) -> Table? {
+    guard let next = upcoming, next.change.timestamp == commit.timestamp else { return nil }
+    return table(next.change.table)
+  }
+
   private func advance() throws {
     try statement.checkInterrupt()
     upcoming = try spool.next().map { (RowChange(spooled: $0), $0[0].bytes[RowChange.phaseOffset]) }

@@ -62,6 +62,9 @@ struct DecodedTransaction {
 struct DecodedTruncation {
   let table: TableDescriptor
   let options: TruncateOptions
+
+  /// A generated partition is only ever emptied with its distributed table, which stands for it.
+  var isVisible: Bool { !table.isGeneratedPartition }
 }
 
 /// The change of one row. If the transaction has not recorded its changes, this is its net effect.

@@ -23,12 +23,14 @@ final class TransactionDecoder {
     case event(DecodedEvent)
     /// A change had no event, or a phase has ended.
     case skipped
-    /// The commit is missing if the consumer has the transaction already. A message that is not transactional takes its place.
+    /// The commit is missing if the consumer has the transaction already, or if that has only copied rows for a rewrite. A message that is not transactional takes its place.
     case ended(commit: DecodedEvent?)
   }
 
   private enum State {
     case joining(RecordedTransaction)
+    /// The transaction has so far only written storage that belongs to no table.
+    case copying
     case begin, truncation, deletionsAndUpdates
     case secondHalves(next: Int)
     case insertions, recordedChanges
@@ -75,6 +77,7 @@ final class TransactionDecoder {
     self.node = node
     self.statement = statement
     intermediate = commit.hasRecords ? catalog.branch() : nil
+    let generation = catalog.generation
     effects = try catalog.apply(commit, of: round)
     let count = LogNumbering.lsnCount(transactions: 1, changes: commit.changeCount)
     end = LogPosition(commit.timestamp, previous + count)
@@ -86,7 +89,15 @@ final class TransactionDecoder {
       catalogGeneration: catalog.generation, restored: effects.restored)
     let isSkipped = transaction.commitLSN < start
     recorded = commit.hasRecords && !isSkipped ? RecordedTransaction(commit, of: round, statement) : nil
-    state = isSkipped ? .skipping : recorded.map(State.joining) ?? .begin
+    if isSkipped {
+      state = .skipping
+    } else if let recorded {
+      state = .joining(recorded)
+    } else if catalog.generation == generation, round.nextTable(of: commit).map(catalog.isUnattached) == true {
+      state = .copying
+    } else {
+      state = .begin
+    }
   }
 
   /// The distance between the commit LSN and the end LSN.
@@ -105,6 +116,13 @@ final class TransactionDecoder {
       pendingDefinitions = recorded.initialDefinitions
       if pendingDefinitions == nil { intermediate = nil }
       state = .begin
+    case .copying:
+      guard let table = round.nextTable(of: commit) else { return .ended(commit: nil) }
+      if catalog.isUnattached(table) {
+        _ = try round.takeChange(of: commit, through: .insertions)
+      } else {
+        state = .begin
+      }
     case .begin:
       state = .truncation
       return .event(.begin(transaction))
@@ -207,13 +225,15 @@ final class TransactionDecoder {
   private func recordedLayout(of change: RecordedTransaction.Change) -> TableLayout? {
     guard !change.isSuperseded else {
       // The committed definition may not fit the row.
-      return catalog.stored.table(change.table)?.isPublishable == true ? intermediate?.layout(of: change) : nil
+      return catalog.stored.table(change.table).map(isPublishable) == true ? intermediate?.layout(of: change) : nil
     }
     guard let committed = catalog.layout(of: change), !isReleased(committed.table) else { return nil }
     // CREATE UNLOGGED TABLE AS marks its table only after it has filled it.
-    guard committed.table.isPublishable else { return nil }
+    guard isPublishable(committed.table) else { return nil }
     return intermediate?.layout(of: change) ?? committed
   }
+
+  private func isPublishable(_ table: TableDescriptor) -> Bool { catalog.stored.standIn(for: table).isPublishable }
 
   private func event(_ message: ChangeRecord.Message, at lsn: LogSequenceNumber) -> DecodedEvent {
     .message(

@@ -104,7 +104,7 @@ struct PublicationEditor {
         throw SQLError.invalidParameter(
           "a publication of schemas cannot have a column list, as table \"\(table.name)\" does")
       }
-      guard !table.isPartitioned || publication.usesPartitionRoot else {
+      guard publication.canPresent(table, in: catalog.stored) else {
         throw SQLError.invalidParameter(
           "a column list or a row filter for partitioned table \"\(table.name)\" requires publish_via_partition_root")
       }

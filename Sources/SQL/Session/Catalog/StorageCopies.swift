@@ -41,11 +41,30 @@ package struct StorageCopies {
   /// The transaction has locked the catalog's version, so no other one holds the row.
   func write(in transaction: SQLTransaction) throws {
     guard !copies.isEmpty else { return }
-    let changed = Set(transaction.changedRows.tables.filter { $0.rows > copiedRows[$0.oid, default: 0] }.map { $0.oid })
+    var changed = Set(transaction.changedRows.tables.filter { $0.rows > copiedRows[$0.oid, default: 0] }.map { $0.oid })
+    try addSiblings(to: &changed, in: transaction.stored)
     var sources = Sources()
     for copy in copies where copy.table.map(changed.contains) != true { sources[copy.target] = copy.source }
     let catalog = ServiceTable(transaction.database.catalogName, transaction.node)
     try catalog?.write([(Self.key, sources.json)], in: transaction.storage)
+  }
+
+  /// A consumer cannot truncate one partition of a distributed table. If one is left out, all are, and the whole table is sent again.
+  /// Throws 0A000 if the others have not been copied.
+  private func addSiblings(to changed: inout Set<OID>, in catalog: StoredCatalog) throws {
+    var seen: Set<OID> = []
+    for oid in copies.compactMap({ $0.table }) where changed.contains(oid) {
+      guard let partition = catalog.table(oid), partition.isGeneratedPartition else { continue }
+      let table = catalog.standIn(for: partition)
+      guard seen.insert(table.oid).inserted else { continue }
+      let leaves: [OID] = catalog.leaves(of: table).map { $0.oid }
+      guard leaves.allSatisfy({ copiedRows[$0] != nil }) else {
+        throw SQLError.unsupported(
+          "changing rows of distributed table \"\(table.name)\" and rewriting only some of its partitions in one transaction",
+          hint: "Use separate transactions.")
+      }
+      changed.formUnion(leaves)
+    }
   }
 
   /// Returns the id of the stored table from which a table's rows come, through any number of copies.

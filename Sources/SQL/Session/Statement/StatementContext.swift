@@ -197,7 +197,7 @@ extension StatementContext: ExecutionEnvironment {
 
   package func recordsChanges(of table: TableDescriptor, isPublished: Bool) -> Bool {
     // The table may have left its publication. Its later changes complete the versions of its earlier ones.
-    if session.currentTransaction?.recorder?.hasDefinitions == true { return table.isPublishable }
+    if session.currentTransaction?.recorder?.hasDefinitions == true { return isPublished || table.isPublishable }
     let directory = node.directory
     guard isPublished || !directory.databasesDecodedWhole.isEmpty else { return false }
     return isPublished || table.isPublishable && directory.databasesDecodedWhole.contains(database.colocationGroup)

@@ -60,7 +60,9 @@ enum PublicationListing {
       var row: Row = [
         "oid": .integer(publication.oid), "pubname": .text(publication.name),
         "pubowner": SystemView.roleOID(publication.owner),
-        "puballtables": .bool(publication.hasAllTables), "pubviaroot": .bool(publication.usesPartitionRoot),
+        "puballtables": .bool(publication.hasAllTables),
+        // Otherwise pg_dump's output would not load.
+        "pubviaroot": .bool(publication.usesPartitionRoot || publication.needsPartitionRoot(in: view.catalog)),
       ]
       for (column, event) in events { row[column] = .bool(publication.events.contains(event)) }
       return row
