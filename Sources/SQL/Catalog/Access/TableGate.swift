@@ -24,9 +24,13 @@ package struct TableGate {
   private let table: Securable
   /// Nil if only the name of the storage is known.
   private let descriptor: TableDescriptor?
+  /// Set for a generated partition. It has no policies that a caller could apply, so a role needs the whole table that stands for it.
+  private let needsWhole: Bool
 
   /// `catalog` must be that of `database`. A dropped table may have outlasted its schema.
-  package init(_ descriptor: TableDescriptor, in database: DatabaseDescriptor, _ catalog: CatalogSnapshot) {
+  package init(_ named: TableDescriptor, in database: DatabaseDescriptor, _ catalog: CatalogSnapshot) {
+    let descriptor = catalog.stored.standIn(for: named)
+    needsWhole = named.isGeneratedPartition
     let schema = catalog.schema(descriptor.schema).flatMap { $0.isBuiltIn ? nil : $0 }
     entrance = Self.entrance(to: schema, in: database)
     table = Securable(.table(descriptor), in: database)
@@ -39,6 +43,7 @@ package struct TableGate {
     entrance = Self.entrance(to: .standard, in: .standard)
     table = Securable(typedStorage: name)
     descriptor = nil
+    needsWhole = false
   }
 
   private static func entrance(to schema: SchemaDescriptor?, in database: DatabaseDescriptor) -> [Requirement] {
@@ -52,7 +57,8 @@ package struct TableGate {
   }
 
   /// Returns what a role needs in order to use the table, in the order in which a denial is reported.
-  package func requirements(_ privileges: Privileges, on extent: Extent) -> [Requirement] {
+  package func requirements(_ privileges: Privileges, on wanted: Extent) -> [Requirement] {
+    let extent = needsWhole ? Extent.whole : wanted
     var own = Requirement(object: table, privileges: privileges, columns: extent == .visiblePart ? UsedColumns() : nil)
     if extent == .whole { own.unfilteredTable = descriptor }
     return entrance + [own]

@@ -39,11 +39,12 @@ package struct TableDescriptor: Codable, Sendable {
     var temporaryGrants: AccessList?
     var rewrite: PendingRewrite?
     var isGeneratedPartition: Bool?
+    var formerStorage: [FormerStorage]?
 
     private enum CodingKeys: CodingKey {
       case partitionKey, partitionOf, parents, children, publications, typedStorage, sharding
       case temporaryGrants, expiryColumn, isExpiryRevoked, expiryOptions, rewrite, isGeneratedPartition
-      case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
+      case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity, formerStorage
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
         comment, revision, conversion, hints
@@ -186,6 +187,12 @@ package struct TableDescriptor: Codable, Sendable {
   package var isGeneratedPartition: Bool {
     get { fields.value.isGeneratedPartition == true }
     set { fields.value.isGeneratedPartition = newValue ? true : nil }
+  }
+  /// The stored tables that online rewrites have replaced in this table or below it, and that may still have idempotency records. A
+  /// partition has none. It is recorded from cluster version 4.
+  package var formerStorage: [FormerStorage] {
+    get { fields.value.formerStorage ?? [] }
+    set { fields.value.formerStorage = newValue.isEmpty ? nil : newValue }
   }
   /// Set for a materialized view.
   package var materialized: MaterializedQuery? {

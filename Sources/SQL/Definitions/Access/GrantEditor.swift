@@ -26,7 +26,7 @@ struct GrantEditor {
     guard !grant.isGrant || !grant.concernsOption || !grantees.contains(AccessList.Item.everyone) else {
       throw SQLError(.invalidGrantOperation, "grant options can only be granted to roles")
     }
-    for (oid, object) in objects {
+    for (oid, object) in objects where !skipsGeneratedPartition(oid, grant) {
       let listLength = editor.policy.list(of: object).items.count
       if listLength > Syntax.laneListLengthMax { session.leaveLane() }
       session.node.charge(work: Self.objectWork + Self.itemWork * listLength)
@@ -38,6 +38,22 @@ struct GrantEditor {
         items += self.items(grant, (column, grant.privileges ?? .ofColumns), on: object, grantees, editor, warns: false)
       }
       if !items.isEmpty { try apply(grant, items, to: object, oid: oid, editor) }
+    }
+  }
+
+  /// A generated partition has the privileges of its table. The client gets a warning if it has named the partition.
+  private func skipsGeneratedPartition(_ oid: OID?, _ grant: Syntax.Grant) -> Bool {
+    let catalog = names.catalog.stored
+    guard let partition = oid.flatMap({ catalog.table($0) }), partition.isGeneratedPartition else { return false }
+    switch grant.target {
+    case .relations:
+      session.notices.add(
+        "no privileges \(grant.isGrant ? "were granted" : "could be revoked") for \"\(partition.name)\", which has those of "
+          + "distributed table \"\(catalog.standIn(for: partition).name)\"",
+        grant.isGrant ? .privilegeNotGranted : .privilegeNotRevoked, severity: .warning)
+      return true
+    case .contents: return true
+    default: return false
     }
   }
 
@@ -219,7 +235,7 @@ struct GrantEditor {
     try ObjectAccess(session.access, session.transaction).transfer(database, to: owner)
   }
 
-  /// Returns the objects of the current database that some roles own. A column's sequence follows its table.
+  /// Returns the objects of the current database that some roles own. A column's sequence and a generated partition follow their table.
   private func objects(of roles: [String]) throws -> [(oid: OID, object: Syntax.Object)] {
     for role in roles {
       try requireRights(of: role)
@@ -231,6 +247,7 @@ struct GrantEditor {
     let policy = try session.access.currentPolicy()
     let relations = catalog.relations.filter { relation in
       if case .sequence(let sequence) = relation, sequence.column != nil { return false }
+      if case .table(let table) = relation, table.isGeneratedPartition { return false }
       return relation.kind != .index && roles.contains(policy.owner(of: session.access.securable(relation)))
     }
     return relations.map { ($0.identity.oid, .init(kind: $0.kind, name: SchemaEditor(session).qualifiedName($0))) }

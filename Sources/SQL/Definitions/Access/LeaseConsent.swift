@@ -1,5 +1,4 @@
 import FSAPI
-import FSEncoding
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
@@ -26,15 +25,16 @@ struct LeaseConsent {
   func check(_ raised: [RaisedCode]) throws {
     try editor.node.perform(.refreshDirectory)
     guard let leases = ServiceTable(ClientLeaseTable.name, editor.node) else { return }
+    let attached = AttachedRows(editor)
     // Never iterated.
     var reachedByTable: [OID: [RaisedCode]] = [:]
     try editor.node.autonomously { storage in
-      for id in try ids(in: leases, storage) {
+      for id in try attached.leases(in: leases, storage) {
         let row = try storage.get([leases.key(ClientLeaseTable.leasePrefix + id)])[0]
         guard let owner = row.flatMap({ ClientLeaseRecord(value: Array(KeyValueTable.value(in: $0))) })?.owner else {
           continue
         }
-        for table in try tables(ofLease: id, in: leases, storage) {
+        for table in try attached.tables(ofLease: id, in: leases, storage) {
           let reached = reachedByTable[table.oid] ?? code(among: raised, reachedFrom: table)
           reachedByTable[table.oid] = reached
           guard let code = reached.first(where: { !$0.formerOwner.canSetRole(owner) }) else { continue }
@@ -47,34 +47,6 @@ struct LeaseConsent {
         }
       }
     }
-  }
-
-  /// Returns the leases that have rows in the transaction's database.
-  private func ids(in leases: ServiceTable, _ storage: StorageTransaction) throws -> [String] {
-    let prefix = "count/"
-    var ids: [String] = []
-    try storage.scan(leases.range(prefix), .never) { rows in
-      for (key, value) in rows.map(leases.decode) where Self.leadingOID(of: value) == editor.transaction.database.oid {
-        ids.append(String(key.dropFirst(prefix.count)))
-      }
-    }
-    return ids
-  }
-
-  private func tables(ofLease id: String, in leases: ServiceTable, _ storage: StorageTransaction) throws
-    -> [TableDescriptor]
-  {
-    try editor.statement.checkInterrupt()
-    var oids: Set<OID> = []
-    try storage.scan(leases.range("list/\(id)/"), .never) { rows in
-      oids.formUnion(rows.compactMap { Self.leadingOID(of: leases.decode($0).value) })
-    }
-    return oids.sorted().compactMap { catalog.table($0) }
-  }
-
-  /// The value of a count begins with the database, and that of an entry with the table (`LeaseAttachments`).
-  private static func leadingOID(of value: [UInt8]) -> OID? {
-    value.count < 4 ? nil : value.withBytes { $0.littleEndian(0, as: UInt32.self) }
   }
 
   /// A plain table of locks has no code, and so can change its owner at any time.

@@ -48,6 +48,7 @@ struct ObjectDropper {
       }
     }
     for oid in oids { try AddOnEditor(editor).checkIsNoMember(oid) }
+    try DistributionReaction(editor: editor).checkHasWholeTables(oids, to: "drop")
     try remove(oids)
   }
 

@@ -89,7 +89,7 @@ struct ObjectEditor {
     }
   }
 
-  /// An index has the owner of its table, and a table takes its sequences along.
+  /// An index has the owner of its table, and a table takes its sequences and its generated partitions along.
   func setOwner(of object: Syntax.Object, to owner: String) throws {
     let access = editor.objectAccess
     try editor.access.requireMembership(in: owner)
@@ -113,6 +113,12 @@ struct ObjectEditor {
       }
     }
     try update(object) { label, _ in label.owner = owner }
+    guard object.kind == .table, case .table(let table)? = try editor.names.find(object.name),
+      editor.names.catalog.stored.isDistributed(table)
+    else { return }
+    for partition in try editor.hierarchy.lockPartitions(below: table.oid) where partition.owner != owner {
+      try editor.updateTable(partition.oid) { $0.owner = owner }
+    }
   }
 
   /// Throws 0A000 for a sequence that belongs to a column, and so follows that column's table.
@@ -131,7 +137,7 @@ struct ObjectEditor {
     }
   }
 
-  /// A table takes its indexes and its sequences along.
+  /// A table takes its indexes, its sequences and its generated partitions along.
   func move(_ object: Syntax.Object, to name: String) throws {
     if !object.kind.isType {
       guard let relation = try editor.lockRelation(object.name) else {
@@ -157,6 +163,10 @@ struct ObjectEditor {
       label.schema = schema
     }
     guard let table else { return }
+    let catalog = editor.names.catalog.stored
+    for partition in catalog.isDistributed(table) ? catalog.partitions(of: table.oid) : [] {
+      try moveWithSequences(Syntax.Object(kind: .table, name: editor.qualifiedName(.table(partition))), to: name)
+    }
     for sequence in editor.names.catalog.sequences(ownedBy: table.oid) {
       try moveWithSequences(Syntax.Object(kind: .sequence, name: editor.qualifiedName(.sequence(sequence))), to: name)
     }

@@ -241,7 +241,7 @@ struct SchemaEditor {
 
   func require(_ right: Right, to relation: Relation) throws {
     try access.authorize(names.usage(ofSchemaOf: relation, in: transaction.database))
-    let object = access.securable(relation)
+    let object = access.securable(guarding: relation, names.catalog)
     let schema = names.catalog.schema(relation.identity.schema).map(access.securable)
     switch right {
     case .privilege(let privileges): try access.authorize([Requirement(object: object, privileges: privileges)])

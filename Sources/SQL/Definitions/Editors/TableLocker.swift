@@ -50,7 +50,8 @@ struct TableLocker {
           .wrongObjectType, "cannot lock relation \"\(relation.identity.name)\": it is not a table or a view")
       }
       try editor.access.authorize(editor.names.usage(ofSchemaOf: relation, in: editor.transaction.database))
-      try editor.access.require(anyOf: mode.privileges, on: editor.access.securable(relation))
+      try editor.access.require(
+        anyOf: mode.privileges, on: editor.access.securable(guarding: relation, editor.names.catalog))
     }
     var relations = try withUnderlyingRelations(named)
     if mode == .accessShare {

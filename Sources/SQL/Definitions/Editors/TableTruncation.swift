@@ -23,6 +23,7 @@ struct TableTruncation {
 
   func run(on names: [Syntax.Name]) throws {
     let oids = try lockTables(names)
+    try DistributionReaction(editor: editor).checkHasWholeTables(oids, to: "truncate")
     try firingTriggers(of: oids) {
       try editor.refreshNames()
       let tables = oids.compactMap(editor.names.catalog.table(_:))

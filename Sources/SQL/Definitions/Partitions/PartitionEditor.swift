@@ -83,6 +83,7 @@ struct PartitionEditor {
     guard case .table(let table) = try editor.names.relation(name), table.partitionOf?.parent == parent.oid else {
       throw SQLError(.undefinedTable, "relation \"\(name.name)\" is not a partition of relation \"\(parent.name)\"")
     }
+    guard !table.isGeneratedPartition else { throw SQLError.generatedPartition(table, cannot: "detach", in: catalog) }
     return try editor.lockTable(table.oid)
   }
 

@@ -24,7 +24,8 @@ struct PartitionTriggers {
   func copy(_ trigger: TriggerDescriptor, of parent: TableDescriptor, to oid: OID, replaces: Bool) throws {
     guard trigger.isForEachRow else { return }
     let table = try editor.lockTable(oid)
-    try editor.access.require(anyOf: .trigger, on: editor.access.securable(.table(table)))
+    try editor.access.require(
+      anyOf: .trigger, on: editor.access.securable(guarding: .table(table), editor.names.catalog))
     let old = table.triggers.first { $0.name == trigger.name }
     guard old == nil || replaces && old?.constraint == nil else {
       throw TriggerEditor.exists(trigger.name, on: table.name)

@@ -20,6 +20,7 @@ extension SchemaEditor {
   /// The consent to expiry follows the foreign keys, so those come before it.
   var reactions: [any CatalogReaction] {
     [
+      DistributionReaction(editor: self), FormerStorageReaction(editor: self),
       SlotReaction(editor: self), FeedReaction(editor: self), ReplicaReaction(editor: self),
       FenceReaction(editor: self), ForeignKeyReaction(editor: self), ExpiryReaction(editor: self),
     ]

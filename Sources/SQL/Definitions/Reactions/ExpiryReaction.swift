@@ -30,7 +30,7 @@ struct ExpiryReaction: CatalogReaction {
     for table in change.tables {
       // A change that is seen for the second time has its wait already.
       guard let old = table.old, let new = table.new, old.partitionOf?.parent != new.partitionOf?.parent,
-        old.expiryOptions.wait == new.expiryOptions.wait
+        old.expiryOptions.wait == new.expiryOptions.wait, !new.isGeneratedPartition
       else { continue }
       try ExpiryAnnouncer(editor).announceNewParent(of: table.oid)
     }

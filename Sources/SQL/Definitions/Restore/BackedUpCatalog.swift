@@ -170,6 +170,16 @@ final class BackedUpCatalog {
         objects[key.parent] = referenced
       }
     }
+    // No table stands for a generated partition that is restored by itself.
+    if selectedSchema != nil, let first = oids.first.flatMap({ objects[$0] as? TableDescriptor }),
+      first.isGeneratedPartition, first.partitionOf == nil
+    {
+      for oid in oids {
+        guard var table = objects[oid] as? TableDescriptor else { continue }
+        table.isGeneratedPartition = false
+        objects[oid] = table
+      }
+    }
     selected = oids.compactMap { objects[$0] }
   }
 

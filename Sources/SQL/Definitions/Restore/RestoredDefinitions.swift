@@ -363,6 +363,9 @@ final class RestoredDefinitions {
       warnings.append(
         "the copy of \(backup.describe(source)) keeps trigger \(trigger.name), whose function may write to live tables")
     }
+    if source.rewrite != nil, source.partitionOf == nil {
+      warnings.append("\(backup.describe(source)) was being rewritten, and was restored as it was before that")
+    }
     if !source.publications.isEmpty { warnings.append("\(backup.describe(source)) was not added to its publications") }
     var table = source
     table.publications = []
@@ -370,6 +373,7 @@ final class RestoredDefinitions {
     table.foreignKeys.removeAll { created[$0.parent] == nil }
     if !table.isPartitioned { table.indexes.removeAll { !$0.isValid } }
     table.conversion = nil
+    table.forgetRewrites()
     table.rowSecurity.policies = source.rowSecurity.policies.compactMap(destination.roles.restoring)
     return table
   }

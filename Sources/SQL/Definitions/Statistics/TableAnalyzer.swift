@@ -23,7 +23,9 @@ struct TableAnalyzer {
       targets.isEmpty
       ? editor.names.catalog.tables.map(Relation.table) : try targets.map(resolve).flatMap(withPartitions)
     for case .table(let table) in relations {
-      let objects = [editor.access.securable(.table(table)), Securable(editor.transaction.database)]
+      let objects = [
+        editor.access.securable(guarding: .table(table), editor.names.catalog), Securable(editor.transaction.database),
+      ]
       if try editor.access.allows({ objects.contains(where: $0.maintains) }) {
         try analyze(table.oid)
       } else {

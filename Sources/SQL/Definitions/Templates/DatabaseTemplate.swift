@@ -136,6 +136,7 @@ struct DatabaseTemplate {
     if original.hasNamedStorage { _ = try editor.transaction.layout(of: original) }
     var table = try original.stored(in: copied(original.storage, of: original.name, original.shardingOfStorage))
     table.conversion = nil
+    table.forgetRewrites()
     editor.transaction.changes.noteExpiry(of: table, in: target)
     if !table.isPartitioned { table.indexes.removeAll { !$0.isValid } }
     for (position, index) in table.indexes.enumerated() {

@@ -12,6 +12,8 @@ import FSTables
 /// primary key, so this has stored keys and no plan.
 struct ExpiredRows {
   private let table: TableDescriptor
+  /// The table whose policies apply.
+  private let standIn: TableDescriptor
   private let position: Int
   /// In microseconds since 2000.
   private let lastDueValue: Int64
@@ -31,8 +33,9 @@ struct ExpiredRows {
   ) throws {
     let rows = try RowTableWriter(table, statement)
     let binder = Binder(statement, names: statement.cachedNames)
-    let triggerRules = try binder.triggers(of: table, for: [.delete])
+    let triggerRules = try binder.triggers(of: transaction.stored.withStatementTriggersOfStandIn(table), for: [.delete])
     self.table = table
+    standIn = transaction.stored.standIn(for: table)
     lastDueValue = rule.lastDueValue(at: time.microseconds)
     self.statement = statement
     self.transaction = transaction
@@ -78,7 +81,7 @@ struct ExpiredRows {
     let values = try layout.decodeInline(key: key, row: stored)
     guard isDue(values[position]),
       try restrictions.violation(
-        by: KeyedRow(key: key, row: stored), of: table, in: layout, for: .delete, from: .lockedRow) == nil
+        by: KeyedRow(key: key, row: stored), of: standIn, in: layout, for: .delete, from: .lockedRow) == nil
     else { return nil }
     var change = try rows.writer.change(key: key, stored: stored, from: values, to: nil, rows.context.writes)
     guard let triggers else { return try rows.writer.prepare(change, checking: rows.checker, rows.largeValues) }

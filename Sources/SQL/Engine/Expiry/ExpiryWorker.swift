@@ -137,7 +137,8 @@ package final class ExpiryWorker {
       throw SQLError(.insufficientPrivilege, "partition \"\(table.name)\" and its parent have unrelated owners")
     }
     guard acting.owner == result.progress.role else { throw TargetChanged() }
-    try access.authorize([Requirement(object: access.securable(.table(acting)), privileges: .delete)])
+    let guarded = transaction.stored.standIn(for: acting)
+    try access.authorize([Requirement(object: access.securable(.table(guarded)), privileges: .delete)])
     return (table, index, rule)
   }
 

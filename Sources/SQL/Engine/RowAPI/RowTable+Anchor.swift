@@ -9,7 +9,9 @@ extension RowTable {
   ///
   /// The key depends only on the idempotency key and the types of the key columns, and no row need have it. It is a valid key, so
   /// splits, rewrites and the standby treat the record like any other. Different idempotency keys spread over the shards of a hashed table.
-  func anchor(for key: IdempotencyKey) throws -> [UInt8] {
+  func anchor(for key: IdempotencyKey) throws -> [UInt8] { try Self.anchor(for: key, keyTypes: keyTypes, in: layout()) }
+
+  static func anchor(for key: IdempotencyKey, keyTypes: [SQLType], in layout: TableLayout) throws -> [UInt8] {
     let name = key.name
     let number = Int64(name.withBytes { $0.littleEndian(0, as: UInt64.self) } >> 1)
     let values: [Datum] = keyTypes.map { type in
@@ -25,7 +27,7 @@ extension RowTable {
     }
     var anchor: [UInt8] = []
     // The null that stands for any other type must end like a value, which it would not in the key of an index entry.
-    guard try layout().encodeUniqueKey(values, in: &anchor) else { return try layout().key(values) }
+    guard layout.encodeUniqueKey(values, in: &anchor) else { return try layout.key(values) }
     return anchor
   }
 }

@@ -75,6 +75,15 @@ struct RowWrites {
             }
             try transaction.storage.addDeferred(.setAnchor(write.anchor))
           }
+          // The write would miss the statement triggers of the distributed table.
+          for step in steps where step.table.descriptor.isGeneratedPartition {
+            throw SQLError.generatedPartition(step.table.descriptor, cannot: "write to", in: transaction.stored)
+          }
+          if let write,
+            let earlier = try FormerRecords(transaction).result(of: write, startingWith: items[0], in: steps[0].table)
+          {
+            return earlier
+          }
           guard let lease = call.request.scope.lease else {
             return try finish(apply(steps, permit), write, transaction)
           }

@@ -75,9 +75,11 @@ package final class ConstraintChecker {
     return (checks, rows)
   }
 
+  private var tableName: String { context.environment.catalog.stored.standIn(for: rules.table).name }
+
   private func nullViolation(_ row: [Datum], at position: Int, isExisting: Bool) throws -> SQLError {
     let column = rules.table.columns[position].name
-    let place = "column \"\(column)\" of relation \"\(rules.table.name)\""
+    let place = "column \"\(column)\" of relation \"\(tableName)\""
     var error = try violation(
       .notNullViolation,
       isExisting ? "\(place) contains null values" : "null value in \(place) violates not-null constraint", row)
@@ -88,8 +90,8 @@ package final class ConstraintChecker {
   private func checkViolation(_ row: [Datum], of name: String, isExisting: Bool) throws -> SQLError {
     let message =
       isExisting
-      ? "check constraint \"\(name)\" of relation \"\(rules.table.name)\" is violated by some row"
-      : "new row for relation \"\(rules.table.name)\" violates check constraint \"\(name)\""
+      ? "check constraint \"\(name)\" of relation \"\(tableName)\" is violated by some row"
+      : "new row for relation \"\(tableName)\" violates check constraint \"\(name)\""
     var error = try violation(.checkViolation, message, row)
     error.constraint = name
     return error

@@ -31,10 +31,11 @@ extension TableDescriptor {
   func duplicate(_ values: [Datum], in index: IndexDescriptor?, _ environment: any ExecutionEnvironment)
     throws -> SQLError
   {
+    let name = index.map { environment.catalog.stored.standIn(for: $0, of: self).name }
     var error = SQLError(
-      .uniqueViolation, "duplicate key value violates unique constraint \"\(index?.name ?? "")\"",
+      .uniqueViolation, "duplicate key value violates unique constraint \"\(name ?? "")\"",
       detail: "\(try describeKey(values, in: index, environment)) already exists.")
-    error.constraint = index?.name
+    error.constraint = name
     return error.naming(self, environment)
   }
 
@@ -67,8 +68,10 @@ extension TableRules {
 }
 
 extension SQLError {
-  /// Adds the fields that identify a table. Removes the detail unless the current role may see that table's values.
-  package func naming(_ table: TableDescriptor, _ environment: any ExecutionEnvironment) -> SQLError {
+  /// Adds the fields that identify a table, or the one that stands for it. Removes the detail unless the current role may see that
+  /// table's values.
+  package func naming(_ changed: TableDescriptor, _ environment: any ExecutionEnvironment) -> SQLError {
+    let table = environment.catalog.stored.standIn(for: changed)
     var error = self
     error.table = table.name
     error.schema = environment.catalog.schema(table.schema)?.name

@@ -14,13 +14,14 @@ extension Binder {
     let hasConditions = table.triggers.contains { $0.condition != nil }
     let rows = hasConditions ? triggerScope(for: table, isStored: true) : (scope: Scope(), old: [], new: [])
     let updated = assigned.map(table.updatedColumns)
-    let schema = names.catalog.schema(table.schema)?.name ?? ""
+    let shown = names.catalog.stored.standIn(for: table)
+    let schema = names.catalog.schema(shown.schema)?.name ?? ""
     var list: [TriggerRules.Rule] = []
     for trigger in table.triggers where trigger.mode != .disabled {
       for event in events where trigger.events.contains(event) {
         if event == .update, let updated, !trigger.watches(anyOf: updated) { continue }
         let site = TriggerCall.Site(
-          trigger, event: event, relation: table.oid, relationName: table.name, schemaName: schema,
+          trigger, event: event, relation: shown.oid, relationName: shown.name, schemaName: schema,
           columns: table.columns, authors: authors(of: table) + [trigger.author.map(CodeAuthor.role) ?? .unrecorded])
         if event == .update { site.updatedColumns = updated }
         let condition: Expression? = try trigger.condition.map { stored in

@@ -237,9 +237,21 @@ package final class Binder {
     // The current role's right to a restricted system table is checked when that is read.
     if case .system(let table) = relation, !table.isRestricted || !isInView { return }
     if view == nil { requirements += resolver.usage(ofSchemaOf: relation, in: context.database) }
+    if case .table(let table) = relation, table.isGeneratedPartition {
+      return need(privileges, onStandInOf: table)
+    }
     requirements.append(
       Requirement(
         object: Securable(relation, in: context.database), privileges: privileges, role: checkedRole, columns: columns))
+  }
+
+  /// A generated partition has neither grants nor policies. Naming one needs the privileges on all rows and columns of its table.
+  private func need(_ privileges: Privileges, onStandInOf partition: TableDescriptor) {
+    let table = names.catalog.stored.standIn(for: partition)
+    var requirement = Requirement(
+      object: Securable(.table(table), in: context.database), privileges: privileges, role: checkedRole)
+    if security.appliesPolicies { requirement.unfilteredTable = table }
+    requirements.append(requirement)
   }
 
   /// Whether to accept what release 1.0 accepted and PostgreSQL rejects. A stored view was checked when it was created, and

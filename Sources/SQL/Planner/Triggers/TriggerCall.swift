@@ -8,7 +8,7 @@ package struct TriggerCall {
   package final class Site {
     package let trigger: TriggerDescriptor
     package let event: TriggerEvent
-    /// The table or the view.
+    /// The table or the view. For a generated partition, the table that stands for it.
     package let relation: OID
     package let relationName: String
     package let schemaName: String
@@ -37,7 +37,7 @@ package struct TriggerCall {
       guard let owner = catalog.owner(ofTrigger: trigger.oid),
         let current = owner.triggers.first(where: { $0.oid == trigger.oid })
       else { return nil }
-      let (_, schema, name) = owner.identity
+      let (_, schema, name) = (catalog.relation(relation) ?? owner).identity
       let latest = owner.columns
       let renamed = columns.map { (old: ColumnDescriptor) -> ColumnDescriptor in latest.first { $0.id == old.id } ?? old
       }

@@ -36,6 +36,12 @@ package final class SessionAccess {
   package func securable(_ relation: Relation) -> Securable { Securable(relation, in: session.workingDatabase) }
   package func securable(_ schema: SchemaDescriptor) -> Securable { Securable(schema, in: session.workingDatabase) }
 
+  /// Returns the object whose privileges apply to a relation. It differs from `securable(_:)` for a generated partition.
+  package func securable(guarding relation: Relation, _ catalog: CatalogSnapshot) -> Securable {
+    guard case .table(let table) = relation, table.isGeneratedPartition else { return securable(relation) }
+    return securable(.table(catalog.stored.standIn(for: table)))
+  }
+
   /// Whether nothing has to be checked.
   package var isAdministrator: Bool {
     identity.loginUser == Role.administratorName && identity.user == Role.administratorName
@@ -54,7 +60,8 @@ package final class SessionAccess {
   /// Whether an error may show values of a table, because the current role can read all its rows and columns.
   ///
   /// The action of a foreign key acts as the table's owner, but its errors go to the role that has caused it. Both count.
-  func mayShowValues(of table: TableDescriptor) throws -> Bool {
+  func mayShowValues(of changed: TableDescriptor) throws -> Bool {
+    let table = session.currentTransaction?.stored.standIn(for: changed) ?? changed
     var requirement = Requirement(object: securable(.table(table)), privileges: .select)
     requirement.unfilteredTable = table
     return try sequence(first: statements.current, next: { $0.cause }).map { $0.actingOwner }.allSatisfy { role in

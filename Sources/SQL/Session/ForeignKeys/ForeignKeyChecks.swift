@@ -537,9 +537,12 @@ extension ForeignKeyDescriptor {
     return values.contains(where: \.isNull) && !values.allSatisfy(\.isNull) ? values : nil
   }
 
-  func violation(in table: TableDescriptor, _ detail: String?, message: String? = nil, _ session: SessionState)
+  func violation(in changed: TableDescriptor, _ detail: String?, message: String? = nil, _ session: SessionState)
     -> SQLError
   {
+    let catalog = session.transaction.stored
+    let table = catalog.standIn(for: changed)
+    let name = catalog.standIn(for: self, of: changed).name
     var error = SQLError(
       .foreignKeyViolation,
       message ?? "insert or update on table \"\(table.name)\" violates foreign key constraint \"\(name)\"",

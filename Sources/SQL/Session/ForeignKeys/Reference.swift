@@ -491,11 +491,12 @@ package final class Reference {
   }
 
   private func stillReferenced(_ values: [Datum]) throws -> SQLError {
+    let parentName = session.transaction.stored.standIn(for: parent).name
     var error = key.violation(
       in: child,
       nil,
       message:
-        "update or delete on table \"\(parent.name)\" violates foreign key constraint \"\(key.name)\" on table \"\(child.name)\"",
+        "update or delete on table \"\(parentName)\" violates foreign key constraint \"\(key.name)\" on table \"\(child.name)\"",
       session)
     if try session.access.mayShowValues(of: parent) {
       let removed = try parent.describeKey(values, columns: key.parentColumns, session.statement)

@@ -72,6 +72,7 @@ package struct PastRows {
   // MARK: - Rights
 
   private func authorize() throws {
+    let table = catalog.stored.standIn(for: self.table)
     let columns = UsedColumns()
     columns.selected = Set(table.columns.map(\.id))
     var whole = Requirement(object: access.securable(.table(table)), privileges: .select, columns: columns)
@@ -88,12 +89,13 @@ package struct PastRows {
       throw SQLError(.objectNotInPrerequisiteState, "table \"\(table.name)\" did not exist at that time")
     }
     let user = access.principal(in: try access.policy())
-    try PastAccess.checkUnrestricted(old, for: user, in: database)
+    try PastAccess.checkUnrestricted(past.standIn(for: old), for: user, in: database)
     let retention = try node.readRetention()
     let members = Dictionary(([table] + catalog.stored.tables(below: table)).map { ($0.oid, $0) }) { first, _ in first }
     return try ([old] + past.tables(below: old)).filter { !$0.isPartitioned }.map { member in
       let today = members[member.oid]
-      guard today != nil || user.isSuperuser else {
+      // A generated partition has passed its rows on to the table's new storage.
+      guard today != nil || member.isGeneratedPartition || user.isSuperuser else {
         throw SQLError(
           .insufficientPrivilege, "must be superuser to read the past of table \(table.name)",
           detail: "It has lost a partition or a child since that time.")

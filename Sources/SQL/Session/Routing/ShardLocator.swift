@@ -31,7 +31,9 @@ package struct ShardLocator {
 
   /// Returns whether a role may see the bounds of a table's shards, whatever they are.
   package func showsKeys(of table: TableDescriptor, in database: DatabaseDescriptor, to principal: Principal) -> Bool {
-    principal.meets(TableGate.connection(to: database))
+    // The policies of a distributed table are not known here, and `pg_read_all_data` does not bypass them.
+    if table.isGeneratedPartition, !principal.inherits(table.owner, in: database.oid) { return false }
+    return principal.meets(TableGate.connection(to: database))
       && principal.privileges(on: Securable(.table(table), in: database)).contains(.select)
       && principal.policies(of: table, in: database.oid) == nil
   }

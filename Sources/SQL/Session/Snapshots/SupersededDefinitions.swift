@@ -84,12 +84,13 @@ package final class SupersededDefinitions {
   }
 
   /// Whether the old version has the rows of a partition or a child that is now outside it. Dropping one only deletes rows,
-  /// except for a read of the past.
+  /// except for a read of the past. The rows of a generated partition never leave their table.
   private func hasLostTableBelow(_ old: Relation, _ new: Relation) -> Bool {
     guard case .table(let before) = old, case .table(let after) = new else { return false }
     let remaining = Set(latest.tables(below: after).map(\.oid))
     return transaction.stored.tables(below: before).contains {
-      !remaining.contains($0.oid) && isShared($0.oid) && (latest.relation($0.oid) != nil || transaction.readsPast)
+      !remaining.contains($0.oid) && !$0.isGeneratedPartition && isShared($0.oid)
+        && (latest.relation($0.oid) != nil || transaction.readsPast)
     }
   }
 

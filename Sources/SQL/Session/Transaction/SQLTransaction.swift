@@ -783,8 +783,7 @@ package final class SQLTransaction {
 
   /// Returns what the record of a write's key says, or nil if there is none. It records nothing, and ends the node's transaction.
   package func earlierResult(of write: IdempotentWrite) throws -> CommandResult? {
-    let found = try storage.commit(once: write, .row(.malformed))
-    return found == .row(.malformed) || found == .tooManyKeys ? nil : found
+    try storage.earlierResult(of: write)
   }
 }
 

@@ -148,7 +148,9 @@ struct UsageViews {
   func distributions() throws -> [Row] {
     let principal = try view.principal
     var rows: [Row] = []
-    for table in view.sources.tables where principal.policies(of: table, in: view.identity.database.oid) == nil {
+    for table in view.sources.tables {
+      let guarded = view.catalog.stored.standIn(for: table)
+      guard principal.policies(of: guarded, in: view.identity.database.oid) == nil else { continue }
       let object = view.access.securable(.table(table))
       guard let statistics = view.catalog.stored.statistics(of: table.oid), statistics.rows > 0 else { continue }
       for known in statistics.columns where principal.privileges(on: object, column: known.id).contains(.select) {

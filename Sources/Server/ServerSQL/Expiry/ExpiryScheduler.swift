@@ -129,8 +129,12 @@ final class ExpiryScheduler {
   var usage: [LimitUsage] { waiting.isStalled(at: Condition.now) ? workers.shareUsage : [] }
 
   private var failing: [(table: String, code: String)] {
-    progress.values.compactMap { progress in
-      progress.failure.flatMap { $0.isLasting ? (progress.name, $0.code) : nil }
+    // The partitions of a distributed table all have its name.
+    var seen: Set<[String]> = []
+    return progress.values.compactMap { progress -> (table: String, code: String)? in
+      guard let failure = progress.failure, failure.isLasting, seen.insert([progress.name, failure.code]).inserted
+      else { return nil }
+      return (progress.name, failure.code)
     }
   }
 

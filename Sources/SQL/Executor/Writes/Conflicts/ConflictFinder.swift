@@ -253,10 +253,11 @@ package struct ConflictFinder {
     let own = try table.describeKey(conflict.values, in: descriptor, environment)
     let other = try table.describeKey(conflict.otherValues, in: descriptor, environment).dropFirst("Key ".count)
     let problem = isExisting ? "could not create" : "conflicting key value violates"
+    let name = environment.catalog.stored.standIn(for: descriptor, of: table).name
     var error = SQLError(
-      .exclusionViolation, "\(problem) exclusion constraint \"\(descriptor.name)\"",
+      .exclusionViolation, "\(problem) exclusion constraint \"\(name)\"",
       detail: "\(own) conflicts with \(isExisting ? "key" : "existing key") \(other).")
-    error.constraint = descriptor.name
+    error.constraint = name
     return error.naming(table, environment)
   }
 }
