@@ -18,6 +18,7 @@
 // - Validation/: the rules that descriptors must satisfy together, and the search for those that a statement has broken
 //   (Docs/Decisions/0291).
 // - Partitions/: the keys and bounds of partitioned tables, and the search for the partitions that hold a key.
+// - Rewrites/: the new storage of an online rewrite, and the storage that it has replaced.
 // - Access/: roles, password verifiers, privileges, the policy that holds them, and audit records. The server uses them too.
 // - Publications/: publications, and the replica identity of tables.
 // - Statistics/: what ANALYZE measures, and the objects of CREATE STATISTICS.

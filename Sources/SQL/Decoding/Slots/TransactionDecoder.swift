@@ -23,7 +23,8 @@ final class TransactionDecoder {
     case event(DecodedEvent)
     /// A change had no event, or a phase has ended.
     case skipped
-    /// The commit is missing if the consumer has the transaction already, or if that has only copied rows for a rewrite. A message that is not transactional takes its place.
+    /// The commit is missing if the consumer has the transaction already, or if that has only copied rows for a rewrite. A message
+    /// that is not transactional takes its place.
     case ended(commit: DecodedEvent?)
   }
 

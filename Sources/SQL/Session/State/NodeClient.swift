@@ -226,6 +226,15 @@ package final class NodeClient: StorageSession {
     }
   }
 
+  /// Like `SQLTransaction.earlierResult`, but the session's transaction continues.
+  package func earlierResult(of write: IdempotentWrite) throws -> CommandResult? {
+    try retrying {
+      let storage = StorageTransaction(.autonomous, isolation: .readCommitted, self)
+      defer { storage.rollBack() }
+      return try storage.earlierResult(of: write)
+    }
+  }
+
   /// Runs reads at a past snapshot, which is protected meanwhile. They see none of the session's own writes. `body` must not call
   /// `autonomously`, which has the same slot.
   func reading<Result>(at snapshot: Timestamp, _ body: (StorageTransaction) throws -> Result) rethrows -> Result {

@@ -507,6 +507,12 @@ package final class StorageTransaction {
     return recorded
   }
 
+  /// Returns what the record of a write's key says, or nil if there is none. It records nothing, and ends the transaction.
+  package func earlierResult(of write: IdempotentWrite) throws -> CommandResult? {
+    let found = try commit(once: write, .row(.malformed))
+    return found == .row(.malformed) || found == .tooManyKeys ? nil : found
+  }
+
   package func rollBack() {
     if state.beginTimestamp.take() != nil {
       if outer != nil {
