@@ -14,6 +14,7 @@ WITHOUT_FEATURE = {
     "API/Client.md": "It describes a library for calls that have scripts of their own.",
     "API/Python.md": "It describes a library for calls that have scripts of their own.",
     "API/Writing-a-client.md": "It is advice for the authors of such libraries.",
+    "SQL/Distributed-tables.md": "It describes the result of an event, which meets the scripts of all features.",
 }
 SCRIPT = "page: A.md\n== set up\na\n== first change\nb\n== second change\n[as ann, fs-lease: 1] c\n  d\n== validate\n# It holds\ne\n=> 1\n"
 LIMITS = """
