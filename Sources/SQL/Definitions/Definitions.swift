@@ -78,3 +78,7 @@ extension Syntax.Definition {
     }
   }
 }
+
+extension RewritePlanner {
+  package init(_ session: SessionState) { self.init(editor: SchemaEditor(session)) }
+}

@@ -55,7 +55,7 @@ struct AlterationDesigner {
     guard let lease = try AttachedRows(editor).lease(withRowsIn: [table.oid]) else { return }
     design.reject(
       table, "rows of table \"\(table.name)\" are attached to lease \(lease.id)",
-      remedy: "Wait until the lease has ended, or revoke it.", state: .objectInUse)
+      advice: "Wait until the lease has ended, or revoke it.", state: .objectInUse)
   }
 
   // MARK: - Referencing columns
@@ -283,7 +283,7 @@ struct AlterationDesigner {
       }
       design.reject(
         child, "the conversion can change the values of foreign key \"\(key.name)\" of table \"\(child.name)\"",
-        remedy: "Drop the foreign key, and add it again afterwards with NOT VALID and VALIDATE CONSTRAINT.")
+        advice: "Drop the foreign key, and add it again afterwards with NOT VALID and VALIDATE CONSTRAINT.")
     }
     for table in tables where !table.conversions.isEmpty {
       for key in table.old.foreignKeys where key.inheritedFrom == nil { try check(key, of: table.old) }

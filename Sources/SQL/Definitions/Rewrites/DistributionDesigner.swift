@@ -119,7 +119,7 @@ struct DistributionDesigner {
     let kind = index.isDeclaredPrimary ? "primary key" : "unique key"
     design.reject(
       table, "\(kind) \"\(index.name)\" of table \"\(table.name)\" lacks the distribution column \"\(column.name)\"",
-      remedy: remedy, consequence: consequence)
+      remedy: remedy, advice: consequence)
   }
 
   private func warnAboutPlacement(of table: TableDescriptor, by column: ColumnDescriptor) {
@@ -130,11 +130,6 @@ struct DistributionDesigner {
     where trigger.isForEachRow && trigger.timing == .before && trigger.events.contains(.insert) {
       design.warn(
         "Trigger \"\(trigger.name)\" runs after the partition has been chosen. An insert fails if it changes column \"\(column.name)\" of table \"\(table.name)\"."
-      )
-    }
-    if table.publications.contains(where: { !$0.isWholeTable }) {
-      design.warn(
-        "PostgreSQL needs publish_via_partition_root to load a dump in which table \"\(table.name)\" is published with a filter or a list of columns."
       )
     }
   }
@@ -152,7 +147,7 @@ struct DistributionDesigner {
     where !leaf.isGeneratedPartition && ReplicaIdentity(of: leaf).kind != ReplicaIdentity(of: table).kind {
       design.reject(
         leaf, "partition \"\(leaf.name)\" has another replica identity than table \"\(table.name)\"",
-        remedy: "Use ALTER TABLE … REPLICA IDENTITY.")
+        advice: "Use ALTER TABLE … REPLICA IDENTITY.")
     }
     design.addStep("Gather the rows of \(design.sqlName(of: table)) from \(leaves.count) partitions, and drop those.")
     try design.replace(table, copying: leaves, dropping: partitions) { builder in

@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 

@@ -94,19 +94,19 @@ final class RewriteDesign {
   }
 
   func reject(
-    _ table: TableDescriptor, _ reason: String, remedy: String? = nil, consequence: String? = nil,
+    _ table: TableDescriptor, _ reason: String, remedy: String? = nil, advice: String? = nil,
     state: SQLState = .featureNotSupported
   ) {
     guard !plan.obstacles.contains(where: { $0.reason == reason && $0.table == table.name }) else { return }
     plan.obstacles.append(
-      .init(table: table.name, state: state, reason: reason, remedy: remedy, consequence: consequence))
+      .init(table: table.name, state: state, reason: reason, remedy: remedy, consequence: advice))
   }
 
   /// Runs a check of an ordinary editor. Returns nil if that has found an obstacle.
   func checking<Result>(_ table: TableDescriptor, _ check: () throws -> Result) throws -> Result? {
     do { return try check() } catch let error as SQLError where Self.obstacleStates.contains(error.state) {
       let reason = "table \"\(table.name)\": \(error.message)" + (error.detail.map { " (\($0))" } ?? "")
-      reject(table, reason, remedy: error.hint, state: error.state)
+      reject(table, reason, advice: error.hint, state: error.state)
       return nil
     }
   }
@@ -151,11 +151,11 @@ final class RewriteDesign {
     if table.oid.isTemporary { reject(table, "temporary table \"\(table.name)\" cannot be rewritten online") }
     if table.materialized != nil { reject(table, "\"\(table.name)\" is a materialized view", state: .wrongObjectType) }
     if table.usesInheritance {
-      reject(table, "table \"\(table.name)\" has a parent or a child", remedy: "Use ALTER TABLE … NO INHERIT first.")
+      reject(table, "table \"\(table.name)\" has a parent or a child", advice: "Use ALTER TABLE … NO INHERIT first.")
     }
     for index in table.allIndexes where !index.isValid {
       reject(
-        table, "index \"\(index.name)\" is not valid", remedy: "Complete the index, or drop it.",
+        table, "index \"\(index.name)\" is not valid", advice: "Complete the index, or drop it.",
         state: .objectNotInPrerequisiteState)
     }
     if table.hasNamedStorage { try checking(table) { try NamedStorageEditor.checkCanReplace(table, becoming: table) } }
@@ -174,7 +174,7 @@ final class RewriteDesign {
     guard bytes > KeyValueTable.valueBytesMax * 3 / 4 else { return }
     reject(
       table, "the definitions that replace table \"\(table.name)\" are too large",
-      remedy: "Use fewer groups, and split them afterwards.", state: .programLimitExceeded)
+      advice: "Use fewer groups, and split them afterwards.", state: .programLimitExceeded)
   }
 
   /// Checks a partition that is dropped or divided. Whatever it does not have from its parent would be lost.
@@ -200,7 +200,7 @@ final class RewriteDesign {
     for part in own {
       reject(
         partition, "partition \"\(partition.name)\" has its own \(part)",
-        remedy: "Remove it, or give it to the partitioned table.")
+        advice: "Remove it, or give it to the partitioned table.")
     }
     for user in catalog.objects(using: partition.oid) where catalog.table(user)?.partitionOf?.parent != partition.oid {
       reject(

@@ -8,9 +8,9 @@ package struct RewritePlan {
     package var state: SQLState
     /// What is in the way, in the style of an error message.
     package var reason: String
-    /// The command that removes the obstacle, or advice.
+    /// The command that removes the obstacle.
     package var remedy: String?
-    /// What the application loses through the remedy.
+    /// What the application loses through the remedy. Without a remedy, it says what to do.
     package var consequence: String?
   }
 

@@ -4,9 +4,7 @@ import FSSQLTypes
 
 /// Examines a request for an online rewrite, within the session's transaction. It changes nothing.
 package struct RewritePlanner {
-  private let session: SessionState
-
-  package init(_ session: SessionState) { self.session = session }
+  let editor: SchemaEditor
 
   /// Throws 55000 below cluster version 4, 42501 unless the current role owns the tables, 55006 if another job has one of them, and
   /// the usual errors for a missing table or column, for invalid syntax, and for an invalid value.
@@ -14,9 +12,9 @@ package struct RewritePlanner {
 
   /// The marks of `job` itself are ignored.
   func design(_ request: RewriteRequest, job: OID?) throws -> RewriteDesign {
-    try session.node.require(.fourth, for: "an online rewrite")
-    try session.transaction.confirmCatalog()
-    let design = RewriteDesign(SchemaEditor(session), job: job)
+    try editor.node.require(.fourth, for: "an online rewrite")
+    try editor.transaction.confirmCatalog()
+    let design = RewriteDesign(editor, job: job)
     switch request {
     case .alter(let table, let actions):
       try AlterationDesigner(design).alter(design.ownedTable(table), actions: actions)

@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 
@@ -28,10 +29,16 @@ final class SuccessorBuilder {
   func chooseName(_ stem: String, _ parts: [String], _ label: String, beside table: TableDescriptor) -> String {
     let catalog = editor.names.catalog
     let constraints = table.constraintNames
-    let name = editor.chooseName(stem, parts, label) { name in
+    func isTaken(_ name: String) -> Bool {
       names.contains(name) || constraints.contains(name) || catalog.relation(named: name, in: table.schema) != nil
         || catalog.declaredType(named: name, in: table.schema) != nil
     }
+    let plain = editor.chooseName(stem, parts, label) { _ in false }
+    // The usual suffix is a number, which would make `t_0_of_2` look like a partition with another modulus.
+    let needsWord = isTaken(plain) && label.last?.isNumber == true
+    let name =
+      needsWord
+      ? editor.chooseName(plain, [], "new", isTaken: isTaken) : editor.chooseName(stem, parts, label, isTaken: isTaken)
     names.insert(name)
     return name
   }
@@ -173,10 +180,12 @@ extension RewriteTarget.Destination {
     table.referencedBy = []
     table.disabledForeignKeys = nil
     table.triggers = []
-    table.rowSecurity = RowSecurity()
+    table.rowSecurity.isEnabled = false
+    table.rowSecurity.policies = []
     table.publications = []
     table.partitionOf = nil
     table.conversion = nil
+    table.formerStorage = []
     table.rewrite = nil
     self.init(table, bound: bound)
   }
