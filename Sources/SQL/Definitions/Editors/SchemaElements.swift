@@ -6,7 +6,6 @@ import FSSQLTypes
 struct SchemaElements {
   let schema: String
   let editor: SchemaEditor
-  private var session: SessionState { editor.session }
 
   /// Throws 42P15 or 42P16 if an element belongs in another schema.
   func create(_ elements: [Syntax.SchemaElement], owner: String) throws {
@@ -15,14 +14,14 @@ struct SchemaElements {
         ? SQLError(.invalidTableDefinition, "cannot create temporary relation in non-temporary schema")
         : SQLError(SQLState("42P15"), "an element of schema \"\(schema)\" cannot be created in schema \"\(given)\"")
     }
-    let settings = session.settings.values
+    let settings = editor.settings.values
     defer {
-      session.settings.values = settings
-      session.settings.version += 1
+      editor.settings.values = settings
+      editor.settings.version += 1
     }
     let path: [String] = [schema] + settings.current.searchPath.filter { !$0.isEmpty }
-    try session.set("search_path", to: path.map(Quoting.identifier).joined(separator: ", "), isLocal: true)
-    try session.authority.acting(as: owner) {
+    try editor.session.set("search_path", to: path.map(Quoting.identifier).joined(separator: ", "), isLocal: true)
+    try editor.session.authority.acting(as: owner) {
       for element in elements.sorted(by: { $0.kind < $1.kind }) { try create(element) }
     }
   }
@@ -36,7 +35,8 @@ struct SchemaElements {
     case .definition(let definition) where definition.isConcurrent:
       throw SQLError(.activeTransaction, "CREATE INDEX CONCURRENTLY cannot run inside CREATE SCHEMA")
     case .definition(let definition): _ = try editor.run(definition)
-    case .access(let change): try AuditLog(session).recording(.privilegeChange, change.tag) { try change.run(session) }
+    case .access(let change):
+      try AuditLog(editor.session).recording(.privilegeChange, change.tag) { try change.run(editor.session) }
     default: throw SQLError.unsupported("this element of a schema")
     }
   }

@@ -6,7 +6,6 @@ import FSSQLTypes
 /// Creates and empties the session's temporary schema. The objects in it have the same editors as all others.
 struct TemporaryEditor {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
@@ -14,25 +13,27 @@ struct TemporaryEditor {
   func isTarget(of name: Syntax.Name) -> Bool {
     let catalog = editor.names.catalog
     let alias = SchemaDescriptor.temporaryAlias
-    let schema = name.schema ?? session.usableSearchPath.first { $0 == alias || catalog.schema(named: $0) != nil }
+    let schema =
+      name.schema ?? editor.session.usableSearchPath.first { $0 == alias || catalog.schema(named: $0) != nil }
     return schema == alias || schema.flatMap(catalog.schema(named:))?.oid == .temporarySchema
   }
 
   /// Creates the schema unless it exists. Throws 42501 unless the current role may create temporary objects.
   func prepareSchema() throws {
-    try session.access.checkMayCreateTemporaryObjects()
+    try editor.access.checkMayCreateTemporaryObjects()
     let database = Securable(editor.transaction.database)
-    try session.access.require("permission denied to create temporary tables in database \"\(database.name)\"") {
+    try editor.access.require("permission denied to create temporary tables in database \"\(database.name)\"") {
       $0.privileges(on: database).contains(.temporary)
     }
     guard editor.names.catalog.schema(.temporarySchema) == nil else { return }
-    session.temporary.open(in: editor.transaction, session.statements) { [unowned session] oids in
+    editor.session.temporary.open(in: editor.transaction, editor.session.statements) {
+      [unowned session = editor.session] oids in
       let editor = SchemaEditor(session)
       try editor.changingCatalog(onProblem: .warning) {
         try ObjectDropper(editor, cascades: true, isSilent: true).remove(oids)
       }
     }
-    let name = "\(SchemaDescriptor.temporaryAlias)_\(session.identity.processID)"
+    let name = "\(SchemaDescriptor.temporaryAlias)_\(editor.identity.processID)"
     try editor.save(.schema(SchemaDescriptor(oid: .temporarySchema, name: name)))
     try editor.refresh()
   }
@@ -60,13 +61,13 @@ struct TemporaryEditor {
   /// Implements DISCARD TEMP. Nothing outside the schema depends on its objects, so their rows are simply deleted.
   func discard() throws {
     try editor.refresh()
-    for key in session.temporary.schema?.keys() ?? [] { try editor.write(key, nil) }
+    for key in editor.session.temporary.schema?.keys() ?? [] { try editor.write(key, nil) }
     try editor.refresh()
   }
 
   /// Whether a CONCURRENTLY clause concerns a temporary table. It is then ignored, since that table has no other writers.
   func ignoresConcurrency(of definition: Syntax.Definition) throws -> Bool {
-    guard session.temporary.schema != nil else { return false }
+    guard editor.session.temporary.schema != nil else { return false }
     switch definition {
     case .createIndex(_, let table, _, _): return try editor.names.find(table)?.identity.oid.isTemporary == true
     case .reindex(let object, _): return try editor.names.find(object.name)?.identity.oid.isTemporary == true
@@ -79,7 +80,7 @@ struct TemporaryEditor {
     guard dependencies.contains(where: { $0.isTemporary && editor.names.catalog.relation($0) != nil }),
       !isTarget(of: name)
     else { return name }
-    session.notices.add("view \"\(name.name)\" will be a temporary view")
+    editor.notices.add("view \"\(name.name)\" will be a temporary view")
     return try name.inTemporarySchema()
   }
 }
