@@ -169,6 +169,12 @@
     case movedRowSkipped = "moved-row-skipped"
     /// A concurrent index build writes the entries of rows that it has not locked.
     case backfillWithoutLocks = "backfill-without-locks"
+    /// An update does not change the new storage of an online rewrite.
+    case rewriteWriterMissesTarget = "rewrite-writer-misses-target"
+    /// The copy of an online rewrite replaces a row's copy with the older version that it has read.
+    case rewriteCopyOverwrites = "rewrite-copy-overwrites"
+    /// The copy of an online rewrite includes rows that were deleted after it has read them.
+    case rewriteCopyRevives = "rewrite-copy-revives"
     /// A foreign key is checked without locking the referenced key.
     case referenceNotLocked = "reference-not-locked"
     /// A lock that was moved from the leader's memory to the shard excludes nobody.

@@ -19,6 +19,7 @@ extension TableDescriptor {
     let hasConstraints = !checks.isEmpty || !foreignKeys.isEmpty || !referencedBy.isEmpty || partitionOf != nil
     // See `UnpublishableChanges`.
     let mayRejectChanges = hints?[.replicaIdentity] != nil || publications.contains { !$0.isWholeTable }
-    return writesAlike && indexes.isEmpty && triggers.isEmpty && !hasConstraints && !mayRejectChanges ? .open : .writes
+    let writesOnlyRows = indexes.isEmpty && triggers.isEmpty && rewrite == nil
+    return writesAlike && writesOnlyRows && !hasConstraints && !mayRejectChanges ? .open : .writes
   }
 }

@@ -327,6 +327,7 @@ package struct TableDescriptor: Codable, Sendable {
     if let key = partitionKey, key.columns.isEmpty || !key.usedColumns.allSatisfy(ids.contains) { return false }
     if let expiryColumn, !ids.contains(expiryColumn) { return false }
     guard expiryOptions.isValid else { return false }
+    if let target = rewrite?.target, !target.isConsistent(with: self) { return false }
     guard publications.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     guard triggers.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)

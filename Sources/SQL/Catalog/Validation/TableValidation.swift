@@ -20,6 +20,7 @@ struct TableValidation {
     checkPrimaryKey()
     checkConstraintNames()
     checkStorage()
+    checkRewriteStorage()
     checkExpiry()
     report.checkTriggers(table.triggers)
     report.requireUniqueNames(table.rowSecurity.policies.map { ($0.oid, $0.name) }, .uniquePolicyName, of: "policies")
@@ -103,6 +104,22 @@ struct TableValidation {
     }
     if !table.fitsStorage {
       report.add(.storageFormat, [], "its columns or its primary key differ from those of its typed storage")
+    }
+  }
+
+  /// The sources of one job can share their destinations.
+  private func checkRewriteStorage() {
+    guard let rewrite = table.rewrite, let names = rewrite.target?.storage else { return }
+    var seen: Set<String> = []
+    for name in names {
+      if StorageName.parse(name)?.id == nil {
+        report.add(.storageName, [], "\"\(name)\" is not the name of a stored table")
+      }
+      let otherJob = catalog.tables(rewrittenInto: name).first { $0.rewrite?.job != rewrite.job }
+      let repeated = seen.insert(name).inserted ? nil : table
+      guard let other = catalog.table(owning: name) ?? otherJob ?? repeated else { continue }
+      report.add(
+        .uniqueStorage, [other.oid], "its new stored table \"\(name)\" is also used by \(report.describe(other.oid))")
     }
   }
 

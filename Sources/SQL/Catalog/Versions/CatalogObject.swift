@@ -127,6 +127,7 @@ final class CatalogObject: Sendable {
     case .routine(let routine): groups += [.routines, .routines(in: routine.schema), .routines(named: routine.name)]
     case .table(let table):
       groups += (table.constraintNames + [table.storage] + table.indexes.compactMap(\.storage)).map(ObjectGroup.named)
+      if let target = table.rewrite?.target { groups += target.storage.map(ObjectGroup.named) }
       if let link = table.partitionOf { groups.append(.partitions(of: link.parent)) }
       if table.partitionOf != nil, table.isHashed { groups.append(.hashedPartitions) }
       if table.conversion != nil { groups.append(.convertedTables) }

@@ -29,7 +29,8 @@ package struct DefinitionAdoption {
       guard seen.insert(oid).inserted else { continue }
       guard let object = latest.index[oid] else { return nil }
       // An unchanged type can contain a changed one.
-      waiting += object.usedTypes.compactMap(\.dependency).filter { latest.index[$0] != nil }
+      let types = object.usedTypes + (object.table?.rewrite?.target?.columnTypes ?? [])
+      waiting += types.compactMap(\.dependency).filter { latest.index[$0] != nil }
       guard object.row?.bytes() != known.row(of: oid) else { continue }
       guard fits(object) else { return nil }
       objects.append(object)
@@ -125,7 +126,7 @@ package struct DefinitionAdoption {
 }
 
 extension TableDescriptor {
-  /// Whether this descriptor differs from an older one only in its columns, indexes and constraints, and has the same rows.
+  /// Whether this descriptor differs from an older one only in its columns, indexes, constraints and pending rewrite, and has the same rows.
   ///
   /// A new trigger or policy is not accepted, because its code could name objects that the snapshot lacks.
   fileprivate func describesRows(of old: TableDescriptor) -> Bool {
@@ -145,6 +146,7 @@ extension TableDescriptor {
     expected.revision = revision
     expected.hints = hints
     expected.comment = comment
+    expected.rewrite = rewrite
     return expected.json == json
   }
 }

@@ -1,6 +1,6 @@
 import FSPrimitives
 
-/// Chooses the method and the size of each step of a `ConcurrentIndexBuild`.
+/// Chooses the method and the size of each step of a `ConcurrentIndexBuild` or a `RewriteCopier`.
 ///
 /// A step doubles after a success, and shrinks to a quarter after a failure. If the smallest load fails, the next rows are locked
 /// instead, and twice as many each time that this repeats. The build therefore advances however busy the table is.

@@ -27,8 +27,6 @@ struct ConcurrentIndexBuild {
 
   private typealias Position = (storage: String, rest: KeyRange?)
 
-  /// How long a load waits for a writer. Deadlock detection ignores such a short wait, and so never aborts the writer because of it.
-  private static let loadLockTimeout = "20ms"
   private static let removed = SQLError(.objectNotInPrerequisiteState, "the index was dropped while it was being built")
 
   init(_ session: SessionState, database: DatabaseDescriptor) {
@@ -160,14 +158,10 @@ struct ConcurrentIndexBuild {
     }
   }
 
-  /// A load commits in two phases, which does not pay for a small table. A row has many entries in an inverted index.
   private func initialPace(for oid: OID) throws -> BackfillPace {
     let transaction = session.transaction
     guard case .index(let index, let table)? = transaction.catalog.relation(oid) else { throw Self.removed }
-    let least = min(session.statement.loadSettings.rowsMin, LoadSettings().rowsMin)
-    let range = try transaction.layout(of: table).wholeRange
-    let isSmall = try transaction.storage.execute([.scan(range, limit: 3 * least, .never)])[0].page.rest == nil
-    return BackfillPace(loadSizes: least...(index.method.isInverted ? 4 : 32) * least, onlyLocks: isSmall)
+    return try BackfillPace(for: transaction.layout(of: table), hasInvertedIndex: index.method.isInverted, session)
   }
 
   /// Writes the entries of the next rows. If the table was rewritten in the meantime, the build starts again.
@@ -182,10 +176,9 @@ struct ConcurrentIndexBuild {
     let done: (rows: Int, rest: KeyRange?)
     switch step {
     case .load(let count):
-      let timeout = try session.show("lock_timeout").value
-      try session.set("lock_timeout", to: Self.loadLockTimeout, isLocal: true)
-      done = try TableRebuilder(session).fill(index, of: table, in: range, rowsMax: count)
-      try session.set("lock_timeout", to: timeout, isLocal: true)
+      done = try BackfillLocks(session).waitingBriefly {
+        try TableRebuilder(session).fill(index, of: table, in: range, rowsMax: count)
+      }
     case .lock(let count):
       let page = try transaction.storage.execute([.scan(range, limit: count, .never)])[0].page
       let rows = try lock(page.rows)
@@ -199,17 +192,11 @@ struct ConcurrentIndexBuild {
     return ((table.storage, done.rest), progress)
   }
 
-  /// Returns the latest versions of those rows that still exist. It waits only for a single row, so that the build holds no lock
-  /// that would make a writer deadlock.
   private func lock(_ rows: [KeyedRow]) throws -> [KeyedRow] {
     #if PLANTED_BUGS
       if PlantedBug.backfillWithoutLocks.isPlanted { return rows }
     #endif
-    let keys = rows.map(\.key)
-    return zip(keys, try session.transaction.storage.lock(keys, SessionLock(.share, waits: keys.count == 1))).compactMap
-    { key, row in
-      row.map { KeyedRow(key: key, row: $0) }
-    }
+    return try BackfillLocks(session).lock(rows)
   }
 
   /// Removes an index that is not valid, and the record of its build. Without `waits`, throws 55P03 if a step is running.

@@ -32,6 +32,7 @@ struct StorageSurvey {
     for stored in node.directory.tables(withPrefix: StorageName.start(token: token)) {
       try node.checkInterrupt()
       guard let id = StorageName.parse(stored.name)?.id, transaction.stored.table(owning: stored.name) == nil,
+        transaction.stored.tables(rewrittenInto: stored.name).isEmpty,
         let claim = try reader.rows([.claim(id)])[0], KeyValueTable.value(in: claim).isEmpty
       else { continue }
       report.problems.append(Self.unowned(stored, "No table or index uses"))

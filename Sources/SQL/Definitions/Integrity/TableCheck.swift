@@ -98,7 +98,26 @@ struct TableCheck {
         progress.report.problems.append(unclaimed(index))
       }
     }
+    if let problem = try problemOfRewriteStorage() { progress.report.problems.append(problem) }
     return progress
+  }
+
+  /// The rewrite compares the rows in its new storage itself.
+  private func problemOfRewriteStorage() throws -> IntegrityProblem? {
+    let subject = "A stored table of the table's online rewrite"
+    let remedy = "Cancel the rewrite, and start it again."
+    for storage in table.rewrite?.target?.storage ?? [] {
+      if session.node.directory.table(named: storage) == nil { try session.node.perform(.refreshDirectory) }
+      guard session.node.directory.table(named: storage) != nil else {
+        guard !session.node.isStandby else { throw SQLError(.serializationFailure, "the standby is creating a table") }
+        return IntegrityProblem(.missingStorage, table.name, "\(subject) is missing.", remedy: remedy)
+      }
+      if try !isClaimed(storage) {
+        let message = "\(subject) is not recorded as being in use, and will be removed automatically."
+        return IntegrityProblem(.unclaimedStorage, table.name, message, remedy: remedy)
+      }
+    }
+    return nil
   }
 
   private func isClaimed(_ storage: String) throws -> Bool {

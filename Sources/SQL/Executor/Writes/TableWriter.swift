@@ -17,6 +17,8 @@ import FSTables
 ///
 /// In a large statement, step 1 passes the keys of most indexes to `SortedIndexWrites` instead.
 ///
+/// During an online rewrite, a `TableMirror` then repeats the changes in the table's new storage.
+///
 /// A writer can serve many statements, one after the other. It keeps only empty buffers between calls.
 package final class TableWriter {
   package typealias Change = ChangedRow
@@ -51,6 +53,9 @@ package final class TableWriter {
   private let sorting: SortedIndexWrites.Scope
   private let unpublishable: UnpublishableChanges?
   private let isPublished: Bool
+  /// Whether the table has a `RewriteTarget`. The first write then creates the mirror.
+  private let isMirrored: Bool
+  private var mirror: TableMirror?
   /// The directory for which `recordsChanges` was determined.
   private var recordingGeneration = UInt64.max
   /// The positions of the key columns that an update may change.
@@ -114,6 +119,7 @@ package final class TableWriter {
     self.sorting = secondary.isEmpty || table.oid.isTemporary ? .none : sorting
     unpublishable = rules.unpublishable
     isPublished = rules.isPublished
+    isMirrored = table.rewrite?.target != nil
     resolved = ResolvedLayout(table, index: nil)
     self.context = context
   }
@@ -204,13 +210,13 @@ package final class TableWriter {
     let writes = context.writes
     let primary = primary
     if try !(environment.locksLater && lockLater(for: changes, writes)) { try lock(for: changes, primary, writes) }
-    var done = (removals: 0, additions: 0)
-    for position in ends.indices {
-      progress(position)
-      if recordsChanges { try recordChange(at: position, of: changes, firstAddition: done.additions, writes) }
-      for index in done.removals..<ends[position].removals { try remove(removals[index], writes) }
-      for index in done.additions..<ends[position].additions { try add(additions[index], writes) }
-      done = ends[position]
+    if isMirrored {
+      try writeMirrored(changes, writes, progress: progress)
+    } else {
+      for position in ends.indices {
+        progress(position)
+        try write(at: position, of: changes, writes)
+      }
     }
     progress(nil)
     if let log { record(changes, in: log) }
@@ -220,6 +226,38 @@ package final class TableWriter {
     } else {
       try environment.note(changes, of: primary.table)
     }
+  }
+
+  @inline(__always) private func write(at position: Int, of changes: [Change], _ writes: WriteSet) throws {
+    let start = position == 0 ? (removals: 0, additions: 0) : ends[position - 1]
+    if recordsChanges { try recordChange(at: position, of: changes, firstAddition: start.additions, writes) }
+    for index in start.removals..<ends[position].removals { try remove(removals[index], writes) }
+    for index in start.additions..<ends[position].additions { try add(additions[index], writes) }
+  }
+
+  /// Step 3 for a table with a `RewriteTarget`. The mirror comes last, so that the table's own constraints decide first.
+  @inline(never) private func writeMirrored(_ changes: [Change], _ writes: WriteSet, progress: (Int?) -> Void) throws {
+    var mirrored: [TableMirror.Change] = []
+    for (position, change) in changes.enumerated() {
+      progress(position)
+      var stored = TableMirror.Change(newValues: change.new)
+      if let key = change.old?.key, let row = writes[key] { stored.old = KeyedRow(key: key, row: row) }
+      if change.new != nil {
+        let addition = additions[position == 0 ? 0 : ends[position - 1].additions]
+        stored.new = KeyedRow(key: addition.key, row: addition.row)
+      }
+      mirrored.append(stored)
+      try write(at: position, of: changes, writes)
+    }
+    progress(nil)
+    #if PLANTED_BUGS
+      if PlantedBug.rewriteWriterMissesTarget.isPlanted, changes.allSatisfy({ $0.old != nil && $0.new != nil }) {
+        return
+      }
+    #endif
+    let mirror = try mirror ?? TableMirror(RowConverter(primary.table, for: .new, context), context)
+    self.mirror = mirror
+    try mirror.apply(mirrored, progress: progress)
   }
 
   /// Precedes the writes of a change, so that the write set still has the row that it replaces.
@@ -291,8 +329,9 @@ package final class TableWriter {
   @inline(never) private func lockLater(for changes: [Change], _ writes: WriteSet) throws -> Bool {
     let environment = context.environment
     let table = primary.table
-    // A foreign key that has yet to lock its tables needs a request anyway.
-    guard removals.isEmpty, additions.count <= Self.pendingKeysMax, writes.isEmpty, environment.storage.mayLockLater,
+    // A mirror needs a request anyway, and so does a foreign key that has yet to lock its tables.
+    guard !isMirrored, removals.isEmpty, additions.count <= Self.pendingKeysMax, writes.isEmpty,
+      environment.storage.mayLockLater,
       environment.prefetch(for: changes, of: table).descriptors.isEmpty
     else { return false }
     // A statement's locks are taken in key order, and a row has to precede its index entries.
@@ -502,7 +541,10 @@ package final class TableWriter {
         kept = Set(oldEntries.map { $0.key }).intersection(newEntries.map { $0.key })
       }
     }
-    if let sorted, sorted.accepts(index, in: sorting) { return try passEntries(except: kept, of: index, to: sorted) }
+    // A mirror may lock a unique key only after the table's own.
+    if let sorted, sorted.accepts(index, in: sorting), !isMirrored || !index.descriptor.isUnique {
+      return try passEntries(except: kept, of: index, to: sorted)
+    }
     for entry in oldEntries where kept.isEmpty || !kept.contains(entry.key) {
       // While a unique index is built, the row may have no entry yet, and a duplicate may have one with the same key.
       removals.append(Removal(key: entry.key, owner: index.isValid ? nil : change.old?.key))

@@ -48,13 +48,18 @@ struct ConflictCheck {
   }
 
   private func check(_ event: ForeignKeyEvent) throws {
-    guard var table = catalog.table(event.child), let index = table.indexes.first(where: { $0.oid == event.key }) else {
-      return
-    }
+    guard var table = catalog.table(event.child) else { return }
+    // During an online rewrite, the keys can be those of the rows' copies. A finder skips the keys of other storage.
+    let mirror = try MirrorRules(table, for: .new, session.statement)
+    for rules in mirror?.conflictRules(ofIndex: event.key) ?? [] { try check(event, with: rules) }
+    guard let index = table.indexes.first(where: { $0.oid == event.key }) else { return }
     table.checks = []
     table.indexes = [index]
-    let finder = try ConflictFinder(
-      Binder(session.statement, names: session.cachedNames).rules(for: table), session.statement)
+    try check(event, with: Binder(session.statement, names: session.cachedNames).rules(for: table))
+  }
+
+  private func check(_ event: ForeignKeyEvent, with rules: TableRules) throws {
+    let finder = try ConflictFinder(rules, session.statement)
     for part in event.spilled {
       let reservation = try MemoryReservation(session.memory, bytes: part.memoryBytes)
       defer { reservation.releaseAll() }

@@ -89,6 +89,7 @@ package final class StorageNames {
   package func name(of storage: String) -> String {
     guard StorageName.isStored(storage) else { return newName(ofNamed: storage) ?? storage }
     if let relation = relation(storedIn: storage) { return relation.name }
+    if let name = name(ofRewriteStorage: storage) { return name }
     let database = database(of: storage)
     // A marker is in the catalog's shard, and is part of a definition.
     if FenceMarker.isName(storage) { return name(of: database.catalogName) }
@@ -104,6 +105,21 @@ package final class StorageNames {
     // Release 1.0 let a superuser give other names with the prefix to tables of the row API.
     guard parts.count == 5 || last == "catalog" else { return storage }
     return isCurrent ? "\(last) (not in use)" : last
+  }
+
+  /// Returns the name of the table or the index that an online rewrite is filling, such as `orders (new storage)`.
+  private func name(ofRewriteStorage storage: String) -> String? {
+    guard !KeyValueTable.isMetadata(storage) else { return nil }
+    let database = database(of: storage)
+    let catalog = catalog(of: database)
+    guard let source = catalog.tables(rewrittenInto: storage).first, let target = source.rewrite?.target else {
+      return nil
+    }
+    let tables = target.destinations.map { $0.table }
+    let index = tables.flatMap { $0.indexes }.first { $0.storage == storage }
+    let name = index?.name ?? tables.first { $0.storage == storage }?.name ?? source.name
+    let qualified = RelationName(name, schema: catalog.schemaName(source.schema) ?? "", in: database).text
+    return qualified + (storage == target.sources ? " (keys of new storage)" : " (new storage)")
   }
 
   /// Returns nil unless the table in named storage has been renamed or moved.

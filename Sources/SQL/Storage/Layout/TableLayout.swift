@@ -226,6 +226,18 @@ import FSTables
     return key
   }
 
+  /// Returns the key with the same row id as a key of another table. Neither table has a primary key. Throws XX001.
+  package func key(withRowIDOf key: [UInt8], in other: TableLayout) throws -> [UInt8] {
+    let suffix = Array(key.dropFirst(StateKey.rowPrefixBytes))
+    guard hasBuckets != other.hasBuckets else { return prefix + suffix }
+    let components = KeyValueTable.key(inEncoded: suffix).dropFirst(other.hasBuckets ? KeyBucket.byteCount : 0)
+    var printer = KeyPrinter(Array(components))
+    guard let time = printer.next(.int8).flatMap({ Int64(String(utf8: $0)) }),
+      let node = printer.next(.int8).flatMap({ Int64(String(utf8: $0)) })
+    else { throw other.corruption }
+    return self.key(rowID: (time, node))
+  }
+
   /// Whether no other row may have these values in the key columns.
   package func isUnique(_ values: [Datum]) -> Bool {
     hasUniqueKeys && (!nullsAreDistinct || !values.contains { $0.isNull })

@@ -76,8 +76,11 @@ package final class WriteSet {
   /// Locks keys, or upgrades their locks. For new keys, an existing row is a duplicate and not a serialization failure.
   ///
   /// Deleting a table's row or changing one of its keys needs `update`. `prefetching` is called only if that can save a trip.
+  ///
+  /// - Parameter areDerived: Whether the keys only repeat rows that are already locked, so that a change since the snapshot is no
+  ///   conflict at any level.
   package func lock(
-    _ keys: [[UInt8]], _ mode: LockMode = .noKeyUpdate, areNew: Bool = false,
+    _ keys: [[UInt8]], _ mode: LockMode = .noKeyUpdate, areNew: Bool = false, areDerived: Bool = false,
     prefetching: () -> Prefetch = { Prefetch() }
   ) throws {
     defer { missing.recycle() }
@@ -92,7 +95,7 @@ package final class WriteSet {
     guard !missing.isEmpty else { return }
     let storage = storage
     if entries.isEmpty { writeCountAtLock = storage.writeCount }
-    let request = SessionLock(mode, ignoresSnapshot: areNew && storage.isolation == .repeatableRead)
+    let request = SessionLock(mode, ignoresSnapshot: areDerived || areNew && storage.isolation == .repeatableRead)
     try storage.lock(missing, request, prefetching: prefetching) { index, row in
       // A key may also be listed twice.
       let position = hasUpgrades || missing.count > 1 ? position(of: missing[index]) : nil

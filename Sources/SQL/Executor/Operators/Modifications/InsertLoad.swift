@@ -8,7 +8,6 @@ import FSSQLTypes
 /// The error is that of the first row that fails. Duplicates are found long after their rows were read, so any other error first
 /// ends the load for the rows before it, and is thrown only if none of those is a duplicate.
 final class InsertLoad {
-  private let table: TableDescriptor
   private let checker: BatchChecker
   private let writer: BulkWriter
   /// Set for COPY. A row's ordinal is then the number of its line.
@@ -18,7 +17,6 @@ final class InsertLoad {
 
   /// `rows` has the columns of the rules, and will hold each batch. Throws `StaleCatalog`.
   init(_ rules: TableRules, rows: VectorSet, source: (any FieldSource)?, _ context: ExecutionContext) throws {
-    table = rules.table
     checker = try BatchChecker(rules, rows: rows, isExisting: false, context)
     writer = try BulkWriter(
       rules, columns: rules.columns.map { rows.vector(of: $0) }, writesRows: true, areRowsNew: true, context)
@@ -51,7 +49,7 @@ final class InsertLoad {
   }
 
   private func violation(_ duplicate: BulkWriter.Duplicate) throws -> SQLError {
-    let error = try table.duplicate(duplicate.values, in: duplicate.index, context.environment)
+    let error = try duplicate.table.duplicate(duplicate.values, in: duplicate.index, context.environment)
     return source?.locator.locate(error, line: duplicate.ordinal) ?? error
   }
 }

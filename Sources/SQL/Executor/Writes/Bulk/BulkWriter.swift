@@ -15,6 +15,8 @@ final class BulkWriter {
   /// A row whose key exists in a unique index.
   struct Duplicate {
     let ordinal: Int
+    /// The table of the index, which can be a destination of a `RewriteTarget`.
+    let table: TableDescriptor
     /// Nil for the generated key of a table without a primary key.
     let index: IndexDescriptor?
     let values: [Datum]
@@ -38,9 +40,11 @@ final class BulkWriter {
   private let areRowsNew: Bool
   /// Nil unless the rows get `ChangeRecord`s.
   private let recorder: ChangeRecorder?
+  /// Nil unless the rows are new, and the table has a `RewriteTarget`.
+  private let mirror: MirrorLoad?
   private let context: ExecutionContext
 
-  /// The state keys of the current batch's rows, if an index or the recorder needs them.
+  /// The state keys of the current batch's rows, if an index, the recorder or the mirror needs them.
   private let rowKeys = ColumnVector()
   /// For a table without a primary key: the two parts of each row's id.
   private let rowIDs = (times: ColumnVector(), nodes: ColumnVector())
@@ -83,6 +87,8 @@ final class BulkWriter {
     self.areRowsNew = areRowsNew
     let records = areRowsNew && environment.recordsChanges(of: table, isPublished: rules.isPublished)
     recorder = records ? environment.changeRecorder : nil
+    let isMirrored = areRowsNew && table.rewrite?.target != nil
+    mirror = isMirrored ? MirrorLoad(try RowConverter(table, for: .new, context), context) : nil
     self.context = context
     load = BulkLoad(areUnique: targets.map { $0.index?.descriptor.isUnique ?? true }, context.environment, context)
   }
@@ -108,6 +114,7 @@ final class BulkWriter {
     for number in targets.indices {
       failure = try write(to: number, count: failure?.row ?? count, ordinals: ordinals) ?? failure
     }
+    if let mirror { failure = try write(to: mirror, count: failure?.row ?? count, ordinals: ordinals) ?? failure }
     if let failure { return failure }
     if keys == nil { try noteRows(count: count) }
     if let recorder { try recordRows(count: count, with: recorder) }
@@ -116,7 +123,7 @@ final class BulkWriter {
   }
 
   /// Writes what is left, and waits until all is stored. Returns the first duplicate, after which the statement must fail.
-  func finish() throws -> Duplicate? { try load.finish().map(describe) }
+  func finish() throws -> Duplicate? { try load.finish().map(describe) ?? mirror?.finish() }
 
   /// Ends a statement that has failed at `ordinal`. Returns the first duplicate before that, which takes precedence.
   func abandon(at ordinal: Int) throws -> Duplicate? { try load.abandon(at: ordinal).map(describe) }
@@ -134,6 +141,20 @@ final class BulkWriter {
       rowIDs.times.append(word: first.time + Int64(row))
       rowIDs.nodes.append(word: first.node)
     }
+  }
+
+  @inline(never) private func write(to mirror: MirrorLoad, count: Int, ordinals: [Int]) throws -> RowFailure? {
+    let positions = Array(columns.indices)
+    for row in 0..<count {
+      let key = [UInt8](copying: rowKeys.view.bytes(at: row))
+      do { try mirror.add(key: key, values: values(of: row, at: positions), ordinal: ordinals[row]) } catch let error
+        as SQLError where error.concernsRow
+      {
+        return RowFailure(row: row, error: error)
+      }
+    }
+    try mirror.limitMemory()
+    return nil
   }
 
   private func recordRows(count: Int, with recorder: ChangeRecorder) throws {
@@ -173,7 +194,7 @@ final class BulkWriter {
     guard count > 0 else { return nil }
     let target = targets[number]
     let entries = load.buffer(of: number)
-    let newKeys = target.index == nil && (targets.count > 1 || recorder != nil) ? rowKeys : nil
+    let newKeys = target.index == nil && (targets.count > 1 || recorder != nil || mirror != nil) ? rowKeys : nil
     var encoder: VectorEncoder?
     if context.usesKernels(rows: count) {
       encoder = VectorEncoder(
@@ -236,6 +257,7 @@ final class BulkWriter {
   private func describe(_ duplicate: EntrySender.Duplicate) throws -> Duplicate {
     let target = targets[duplicate.target]
     return Duplicate(
-      ordinal: duplicate.ordinal, index: target.layout.index, values: try target.duplicates.values(of: duplicate))
+      ordinal: duplicate.ordinal, table: table, index: target.layout.index,
+      values: try target.duplicates.values(of: duplicate))
   }
 }

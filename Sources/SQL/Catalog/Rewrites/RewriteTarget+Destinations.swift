@@ -1,0 +1,65 @@
+import FSSQLTypes
+
+extension RewriteTarget {
+  /// Returns the table of each destination as the writers of `source` see it. It has the source's identity, so that errors name the
+  /// source, and the source's privileges and owners apply.
+  package func tables(standingFor source: TableDescriptor, in catalog: CatalogSnapshot) -> [TableDescriptor] {
+    destinations.map { destination in
+      var table = destination.table.resolvingTypes(catalog.stored.index.userType)
+      table.oid = source.oid
+      table.schema = source.schema
+      table.name = source.name
+      table.owner = source.owner
+      table.rowSecurity = source.rowSecurity
+      table.partitionOf = source.partitionOf
+      table.isGeneratedPartition = source.isGeneratedPartition
+      return table
+    }
+  }
+
+  /// Returns the map of the bounds, or nil if there is no key. The `oid` of each of its partitions is a position in `destinations`.
+  package func partitionMap(in catalog: CatalogSnapshot) throws -> PartitionMap? {
+    guard let key else { return nil }
+    let tables = destinations.enumerated().map { (position: Int, destination: Destination) -> TableDescriptor in
+      var table = destination.table
+      table.oid = OID(position)
+      table.partitionOf = destination.bound.map { PartitionLink(parent: 0, bound: $0) }
+      return table
+    }
+    return try PartitionMap(key: key.mappingTypes { $0.resolved(catalog.stored.index.userType) }, tables: tables)
+  }
+
+  /// The types of the destinations' columns.
+  var columnTypes: [SQLType] { destinations.first?.table.columns.map { $0.type } ?? [] }
+
+  /// Whether a decoded target has the properties on which the writers of its source rely.
+  func isConsistent(with source: TableDescriptor) -> Bool {
+    guard let first = destinations.first?.table, !source.isPartitioned else { return false }
+    let ids = first.columns.map { $0.id }
+    let names = first.columns.map { $0.name }
+    let keyIDs = first.primaryKey?.columns.map { $0.id }
+    for destination in destinations {
+      let table = destination.table
+      guard table.rewrite == nil, table.typedStorage == nil, !table.isPartitioned, table.isConsistent,
+        table.columns.map({ $0.id }) == ids, table.columns.map({ $0.name }) == names,
+        table.primaryKey?.columns.map({ $0.id }) == keyIDs, (destination.bound == nil) == (key == nil)
+      else { return false }
+    }
+    if let key {
+      guard !key.columns.isEmpty, key.columns.allSatisfy({ ids.contains($0.id) }) else { return false }
+    } else if destinations.count > 1 {
+      return false
+    }
+    // A row without a primary key keeps its id, so its source must have one.
+    guard first.primaryKey != nil || source.primaryKey == nil else { return false }
+    return Set(names) == Set(source.columns.map { $0.name }) && conversions.allSatisfy { names.contains($0.column) }
+  }
+}
+
+extension StoredCatalog {
+  /// Returns the tables whose `RewriteTarget` uses the stored table with this name, in ascending order of their OIDs.
+  package func tables(rewrittenInto storage: String) -> [TableDescriptor] {
+    let tables: [TableDescriptor] = index.members(of: .named(storage)).compactMap { $0.table }
+    return tables.filter { $0.rewrite?.target?.storage.contains(storage) == true }.sorted { $0.oid < $1.oid }
+  }
+}

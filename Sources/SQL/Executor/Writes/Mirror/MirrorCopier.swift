@@ -1,0 +1,85 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLStorage
+import FSSQLTypes
+import FSTables
+
+/// Writes the copies that existing rows of a table lack in its `RewriteTarget`. A row that has a copy is skipped: a writer has made that,
+/// or an earlier step, and writers have kept it current.
+package struct MirrorCopier {
+  private let converter: RowConverter
+  private let context: ExecutionContext
+
+  /// The table must have a target.
+  package init(from source: TableDescriptor, _ environment: any ExecutionEnvironment) throws {
+    environment.leaveLane()
+    context = ExecutionContext(environment, parameters: [])
+    converter = try RowConverter(source, for: .existing, context)
+  }
+
+  /// Copies rows that were read at the snapshot, without locks. The commit must validate that they have not changed.
+  ///
+  /// An error can be due to a concurrent change, and names no row.
+  package func load(_ rows: [KeyedRow]) throws {
+    let load = MirrorLoad(converter, context)
+    let reader = LargeValueReader()
+    var unchecked: [TableMirror.UncheckedRow] = []
+    for start in stride(from: 0, to: rows.count, by: Batch.sizeMax) {
+      try context.environment.checkInterrupt()
+      var placed: [(row: MirrorRow, place: MirrorPlace)] = []
+      for stored in rows[start...].prefix(Batch.sizeMax) {
+        var row = try converter.row(stored, from: .snapshot)
+        let place = try converter.place(of: &row, reader)
+        placed.append((row, place))
+      }
+      let witnesses = try context.environment.storage.get(placed.map { $0.place.witnessKey })
+      for (position, (row, place)) in placed.enumerated() where !place.isOwn(witness: witnesses[position]) {
+        unchecked += try load.add(row, at: place, ordinal: start + position, reader)
+        reader.release()
+      }
+      try load.limitMemory()
+    }
+    if let duplicate = try load.finish() {
+      throw try duplicate.table.duplicate(duplicate.values, in: duplicate.index, context.environment)
+    }
+    try context.flushWrites()
+    try checkConflicts(of: unchecked)
+  }
+
+  /// Copies the latest versions of rows that the transaction has locked. An error about a row's values names that row.
+  package func copy(locked rows: [KeyedRow]) throws {
+    var current: Int?
+    do {
+      let unchecked = try TableMirror(converter, context).copy(rows) { current = $0 }
+      try context.flushWrites()
+      try checkConflicts(of: unchecked)
+    } catch var error as SQLError where error.concernsRow {
+      if let current, let row = try converter.sourceLayout().describe(rows[current], context.environment) {
+        error.detail = ((error.detail.map { [$0] } ?? []) + ["The existing row \(row) cannot be copied."]).joined(
+          separator: " ")
+      }
+      throw error
+    }
+  }
+
+  private func checkConflicts(of rows: [TableMirror.UncheckedRow]) throws {
+    var rest = rows
+    while let first = rest.first {
+      let keys: [[UInt8]] = rest.filter { $0.index === first.index }.map { $0.key }
+      rest.removeAll { $0.index === first.index }
+      try ConflictFinder(first.index, of: first.destination.layout, context).check(keys)
+    }
+  }
+}
+
+extension TableLayout {
+  /// Returns `(a, b)=(1, 2)` for a stored row: its primary key, or else all its columns. Large values appear as null. Returns nil unless the
+  /// current role may see the table's values.
+  func describe(_ stored: KeyedRow, _ environment: any ExecutionEnvironment) throws -> String? {
+    guard try environment.mayShowValues(of: table), let values = try? decodeInline(key: stored.key, row: stored.row)
+    else { return nil }
+    let ids: [UInt16] = table.declaredPrimaryKey?.columns.map { $0.id } ?? table.columns.map { $0.id }
+    let key = try table.describeKey(ids.map { values[table.position(ofColumn: $0)] }, columns: ids, environment)
+    return String(key.dropFirst("Key ".count))
+  }
+}
