@@ -24,6 +24,7 @@
 // - Pushdown/: the parts of a plan that shards compute.
 // - Collations/: how expressions and plans obey collators.
 // - Merge/ and Partitions/: MERGE, and the plans of partitions, which the executor requests as it reaches them.
+// - Mirror/: the expressions with which the executor fills the new storage of an online rewrite.
 // - Returning/: `old` and `new` in RETURNING.
 // - Queries/: grouping, SEARCH and CYCLE, sampling, and the locks of subqueries, which all become ordinary nodes.
 // - Routines/ and Variables/: calls of users' functions, aggregates and operators, and the variables of a routine.

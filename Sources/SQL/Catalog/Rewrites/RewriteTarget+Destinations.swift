@@ -55,11 +55,3 @@ extension RewriteTarget {
     return Set(names) == Set(source.columns.map { $0.name }) && conversions.allSatisfy { names.contains($0.column) }
   }
 }
-
-extension StoredCatalog {
-  /// Returns the tables whose `RewriteTarget` uses the stored table with this name, in ascending order of their OIDs.
-  package func tables(rewrittenInto storage: String) -> [TableDescriptor] {
-    let tables: [TableDescriptor] = index.members(of: .named(storage)).compactMap { $0.table }
-    return tables.filter { $0.rewrite?.target?.storage.contains(storage) == true }.sorted { $0.oid < $1.oid }
-  }
-}

@@ -262,6 +262,12 @@ package final class StoredCatalog: Sendable {
     }
   }
 
+  /// Returns the tables whose `RewriteTarget` uses the stored table with this name, in ascending order of their OIDs.
+  package func tables(rewrittenInto storage: String) -> [TableDescriptor] {
+    let tables: [TableDescriptor] = index.members(of: .named(storage)).compactMap { $0.table }
+    return tables.filter { $0.rewrite?.target?.storage.contains(storage) == true }.sorted { $0.oid < $1.oid }
+  }
+
   /// Returns the table whose rows are in the stored table with this name.
   package func table(storedIn storage: String) -> TableDescriptor? {
     index.members(of: .named(storage)).lazy.compactMap(\.table).first { Name($0.storage) == Name(storage) }

@@ -41,6 +41,7 @@ final class DirectTarget {
       && table.foreignKeys.isEmpty && table.referencedBy.isEmpty && table.partitionOf == nil
       && !table.columns.contains { $0.type.hasDomains } && table.triggers.isEmpty && table.generatedPositions.isEmpty
       && table.hints?[.replicaIdentity] == nil && table.publications.allSatisfy { $0.isWholeTable }
+      && table.rewrite == nil
   }
 
   /// Returns nil if the table does not qualify, or if this lane cannot confirm its descriptor at once.

@@ -212,7 +212,7 @@ package final class MirrorComparison {
   }
 
   private func difference(_ row: KeyedRow, in layout: TableLayout, _ predicate: String) throws -> SQLError {
-    let subject = try layout.describe(row, environment).map { "The row \($0)" } ?? "A row"
+    let subject = try converter.describe(row, in: layout).map { "The row \($0)" } ?? "A row"
     return difference("\(subject) \(predicate).")
   }
 

@@ -54,7 +54,7 @@ package struct MirrorCopier {
       try context.flushWrites()
       try checkConflicts(of: unchecked)
     } catch var error as SQLError where error.concernsRow {
-      if let current, let row = try converter.sourceLayout().describe(rows[current], context.environment) {
+      if let current, let row = try converter.describe(rows[current], in: converter.sourceLayout()) {
         error.detail = ((error.detail.map { [$0] } ?? []) + ["The existing row \(row) cannot be copied."]).joined(
           separator: " ")
       }
@@ -69,17 +69,5 @@ package struct MirrorCopier {
       rest.removeAll { $0.index === first.index }
       try ConflictFinder(first.index, of: first.destination.layout, context).check(keys)
     }
-  }
-}
-
-extension TableLayout {
-  /// Returns `(a, b)=(1, 2)` for a stored row: its primary key, or else all its columns. Large values appear as null. Returns nil unless the
-  /// current role may see the table's values.
-  func describe(_ stored: KeyedRow, _ environment: any ExecutionEnvironment) throws -> String? {
-    guard try environment.mayShowValues(of: table), let values = try? decodeInline(key: stored.key, row: stored.row)
-    else { return nil }
-    let ids: [UInt16] = table.declaredPrimaryKey?.columns.map { $0.id } ?? table.columns.map { $0.id }
-    let key = try table.describeKey(ids.map { values[table.position(ofColumn: $0)] }, columns: ids, environment)
-    return String(key.dropFirst("Key ".count))
   }
 }

@@ -228,6 +228,21 @@ final class RowConverter {
     return Int(map.partitions[position].oid)
   }
 
+  // MARK: - Errors
+
+  /// Returns `(a, b)=(1, 2)` for a stored row of the source or of a destination: its primary key, or else all its columns. Large values
+  /// appear as null. Returns nil unless the current role may see the source's values.
+  func describe(_ stored: KeyedRow, in layout: TableLayout) throws -> String? {
+    let environment = context.environment
+    let table = layout.table
+    guard try environment.mayShowValues(of: source),
+      let values = try? layout.decodeInline(key: stored.key, row: stored.row)
+    else { return nil }
+    let ids: [UInt16] = table.declaredPrimaryKey?.columns.map { $0.id } ?? table.columns.map { $0.id }
+    let key = try table.describeKey(ids.map { values[table.position(ofColumn: $0)] }, columns: ids, environment)
+    return String(key.dropFirst("Key ".count))
+  }
+
   private func nullInKey(_ column: ColumnDescriptor) -> SQLError {
     var error = SQLError(
       .notNullViolation,
