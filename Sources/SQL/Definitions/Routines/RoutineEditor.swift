@@ -10,7 +10,6 @@ import FSSQLTypes
 /// A call takes no lock on its routine, as in PostgreSQL. Only the objects that store a reference to it do, while they are created.
 struct RoutineEditor {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
   private var catalog: CatalogSnapshot { editor.names.catalog }
 
   init(_ editor: SchemaEditor) { self.editor = editor }
@@ -41,7 +40,7 @@ struct RoutineEditor {
   private func create(_ syntax: Syntax.Routine, replaces: Bool) throws {
     let schema = try editor.creationSchema(for: syntax.name).oid
     let draft = try RoutineDeclaration(editor).descriptor(of: syntax, in: schema)
-    if replaces, let old = catalog.routine(like: draft) { try session.access.requireOwnership(of: securable(old)) }
+    if replaces, let old = catalog.routine(like: draft) { try editor.access.requireOwnership(of: securable(old)) }
     try editor.requireUsage(of: draft.types)
     if try TableRegistrar(editor).registerTables(among: draft.dependencies) {
       return try create(syntax, replaces: replaces)
@@ -54,7 +53,7 @@ struct RoutineEditor {
     if replaces, let old = catalog.routine(like: routine) { try editor.lock([.object(old.oid)]) }
     if let old = catalog.routine(like: routine) {
       guard replaces else { throw exists(old) }
-      try session.access.requireOwnership(of: securable(old))
+      try editor.access.requireOwnership(of: securable(old))
       try editor.transaction.runningScript?.checkIsMember(old.oid, "function \(old.signature)")
       try checkReplacement(of: old, by: routine)
       routine.oid = old.oid
@@ -65,13 +64,13 @@ struct RoutineEditor {
       // A routine that uses a temporary object ends with the session, so the session stores it.
       let isLocal = routine.dependencies.contains(where: catalog.isTemporary)
       routine.oid = try editor.allocateOID(in: isLocal ? .temporarySchema : schema)
-      try ObjectAccess(session.access, session.transaction).created(
+      try editor.objectAccess.created(
         securable(routine), schema: schema, owner: routine.owner)
     }
     try editor.save(.routine(routine))
     // The body may call the routine itself.
     try editor.refresh()
-    if routine.kind != .aggregate { try session.routines.validate(routine) }
+    if routine.kind != .aggregate { try editor.session.routines.validate(routine) }
   }
 
   /// Keeps the schema from being dropped, and other transactions from giving a routine this name.
@@ -95,7 +94,7 @@ struct RoutineEditor {
     guard old.result.oid == new.result.oid, old.returnsSet == new.returnsSet,
       old.resultFields.elementsEqual(new.resultFields, by: { $0.name == $1.name && $0.type.oid == $1.type.oid })
     else { throw invalid("cannot change return type of existing function") }
-    let printer = DefinitionPrinter(session.statement, names: editor.names)
+    let printer = DefinitionPrinter(editor.statement, names: editor.names)
     for (before, after) in zip(old.inputs, new.inputs) {
       if let name = before.name, name != after.name {
         throw invalid("cannot change name of input parameter \"\(name)\"")
@@ -146,11 +145,11 @@ struct RoutineEditor {
       }
       if routine.schema != old.schema { try claimName(of: routine) }
     case .setOwner(let role):
-      routine.owner = role.name(in: session.identity)
+      routine.owner = role.name(in: editor.identity)
       guard routine.owner != old.owner else { return }
-      try session.access.requireMembership(in: routine.owner)
+      try editor.access.requireMembership(in: routine.owner)
       try ObjectEditor(editor).requireCreation(in: old.schema, by: routine.owner)
-      try ObjectAccess(session.access, session.transaction).transfer(securable(old), to: routine.owner)
+      try editor.objectAccess.transfer(securable(old), to: routine.owner)
     }
     try editor.save(.routine(routine))
     try editor.refresh()
@@ -182,8 +181,8 @@ struct RoutineEditor {
       let routine = try find(name)
       if isDropping, routine.kind == .aggregate, name.kind == .function { throw Self.isAggregate(routine) }
       let object = securable(routine)
-      let schema: Securable? = isDropping ? catalog.schema(routine.schema).map { session.access.securable($0) } : nil
-      try session.access.require("must be owner of \(routine.kind.rawValue) \(routine.name)") {
+      let schema: Securable? = isDropping ? catalog.schema(routine.schema).map { editor.access.securable($0) } : nil
+      try editor.access.require("must be owner of \(routine.kind.rawValue) \(routine.name)") {
         $0.owns(object) || schema.map($0.owns) == true
       }
       guard routine.oid != locked else { return routine }
@@ -231,7 +230,7 @@ struct RoutineEditor {
     guard routine.kind.isMeant(by: target.kind) else {
       throw SQLError(.wrongObjectType, "\(signature) is not \(target.kind == .aggregate ? "an" : "a") \(noun)")
     }
-    try session.access.authorize(
+    try editor.access.authorize(
       names.requirements(toCall: routine, in: editor.transaction.database).filter { $0.object.kind == .schema })
     return routine
   }

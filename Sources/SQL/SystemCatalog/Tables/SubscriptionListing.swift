@@ -29,8 +29,7 @@ struct SubscriptionListing {
 
   private let view: SystemView
   private let all: [SubscriptionSummary]
-  private var session: SessionState { view.session }
-  private var own: [SubscriptionSummary] { all.filter { $0.definition.database == session.transaction.database.oid } }
+  private var own: [SubscriptionSummary] { all.filter { $0.definition.database == view.transaction.database.oid } }
 
   init(_ view: SystemView) throws {
     self.view = view
@@ -50,16 +49,16 @@ struct SubscriptionListing {
   private func number(_ value: (some BinaryInteger)?) -> Datum { value.map { Datum.int(Int64(clamping: $0)) } ?? .null }
 
   private func position(of definition: SubscriptionDescriptor) throws -> SubscriptionPosition? {
-    guard let database = try session.node.databases().first(where: { $0.oid == definition.database }),
-      let catalog = CatalogTable(database, in: session.node.directory),
-      let row = try session.node.perform(.getLatest([catalog.key(.subscription(definition.oid))])).rows[0]
+    guard let database = try view.node.databases().first(where: { $0.oid == definition.database }),
+      let catalog = CatalogTable(database, in: view.node.directory),
+      let row = try view.node.perform(.getLatest([catalog.key(.subscription(definition.oid))])).rows[0]
     else { return nil }
     return try SubscriptionPosition(json: Array(KeyValueTable.value(in: row)))
   }
 
   private func tables(of summary: SubscriptionSummary) throws -> [SubscribedTable] {
     var existing: [SubscribedTable] = []
-    for var record in try SubscriptionStore(session)?.tables(of: summary.definition.oid) ?? [] {
+    for var record in try SubscriptionStore(view.session)?.tables(of: summary.definition.oid) ?? [] {
       guard let table = record.table(in: view.catalog) else { continue }
       record.oid = table.oid
       existing.append(record)
@@ -81,7 +80,7 @@ struct SubscriptionListing {
       row["subslotname"] = text(definition.slot)
       row["subsynccommit"] = text(definition.synchronousCommit)
       row["subpublications"] = .list(definition.publications.map { text($0) }, of: .text)
-      if try session.access.allows({ $0.isSuperuser }) { row["subconninfo"] = text(definition.shownConnection) }
+      if try view.access.allows({ $0.isSuperuser }) { row["subconninfo"] = text(definition.shownConnection) }
       return row
     }
   }
@@ -142,7 +141,7 @@ struct SubscriptionListing {
       row["rows_copied"] = number(copying == nil ? nil : summary.progress?.rowsCopied)
       row["error_code"] = text(failure?.code)
       row["error_lsn"] = lsn(failure?.lsn)
-      guard try session.access.allows({ $0.isSuperuser }) else { return row }
+      guard try view.access.allows({ $0.isSuperuser }) else { return row }
       row["error"] = text(failure?.message)
       row["error_detail"] = text(failure?.detail)
       row["remedy"] = text(failure?.remedy)
