@@ -1761,6 +1761,7 @@ paths:
                              readers: *diagnosticList, object_names: *diagnosticList, backlogs: *diagnosticList, usage: *diagnosticList,
                              most_sessions: {type: object}, failing_subscriptions: *diagnosticList, contained_traps: *diagnosticList,
                              most_sql_memory: {type: object}, stalls: *diagnosticList, failing_expiry: *diagnosticList, stuck_leases: *diagnosticList,
+                             troubled_rewrites: *diagnosticList,
                              apply_delays: *diagnosticList, wrong_clock: {type: object},
                              lost_consumers: *diagnosticList, failed_backups: *diagnosticList, failing_logins: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},

@@ -32,6 +32,10 @@ package struct DiagnosticRequest: Equatable, Sendable {
     package static let resetUsage = Kind(12)
     /// SQL's transactions that have an ID, as `TransactionRegistry.report` describes.
     package static let transactionIDs = Kind(20)
+    /// One row with the node's `lanes`, its `data_bytes` and, if it can be measured, its `available_bytes`.
+    package static let capacity = Kind(30)
+    /// A command: the leader of the system shard looks for online rewrites that can advance.
+    package static let surveyRewrites = Kind(31)
   }
 
   /// With a node, the reply is that node's, or `not-ready` if it cannot be reached. With nil, all nodes are asked, and the

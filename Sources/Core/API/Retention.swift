@@ -11,11 +11,14 @@ package struct Retention: Sendable {
   /// The setting `history-retention`.
   package let historyDuration: Nanoseconds
   package let retirement: RetirementLimits
+  /// The setting `change-retention-size`.
+  package let changeBytesMax: UInt64
 
   package init(
     _ catalog: Catalog = Catalog(), isDiskFull: Bool = false, historyDuration: Nanoseconds = .zero,
-    retirement: RetirementLimits = RetirementLimits()
+    retirement: RetirementLimits = RetirementLimits(), changeBytesMax: UInt64 = 0
   ) {
+    self.changeBytesMax = changeBytesMax
     self.historyDuration = historyDuration
     self.catalog = catalog
     self.isDiskFull = isDiskFull
@@ -27,6 +30,16 @@ package struct Retention: Sendable {
 
   package func subscriptions(covering table: TableID) -> [Subscription] {
     subscriptions.filter { $0.covers(table, in: catalog) }
+  }
+
+  /// Returns the subscriptions whose backlog grows when these tables are written. A shard has one change index for all its tables.
+  package func subscriptions(sharingShardsWith tables: [TableID]) -> [Subscription] {
+    func group(of table: TableID) -> String? { catalog.table(table)?.description.colocation?.group }
+    let groups = Set(tables.compactMap(group))
+    return subscriptions.filter { subscription in
+      if let own = subscription.table.flatMap(group), groups.contains(own) { return true }
+      return tables.contains { subscription.covers($0, in: catalog) }
+    }
   }
 
   /// See `Catalog.changeHorizon`.

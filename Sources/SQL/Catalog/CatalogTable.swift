@@ -19,6 +19,8 @@ package enum CatalogKey: Hashable, Sendable {
   case retained(OID)
   /// The `IndexBuildProgress` of the index with this OID.
   case build(OID)
+  /// The `RewriteJob` with this id. Only `RewriteStore` reads it, so it is not decoded.
+  case rewrite(OID)
   /// The record of an unfinished restore of one object.
   case restore(UInt32)
   /// Only ever locked, as an advisory lock. See also `AdvisoryLock.queueKey`.
@@ -68,6 +70,7 @@ package enum CatalogKey: Hashable, Sendable {
     case .retired(let id): "retired/\(id)"
     case .retained(let id): KeyValueTable.retainedPrefix + String(id)
     case .build(let oid): "build/\(oid)"
+    case .rewrite(let id): "rewrite/\(id)"
     case .advisory(let key): "advisory/\(key)"
     case .name(let schema, let name): "name/\(schema)/\(name)"
     case .restore(let id): "restore/\(id)"
@@ -121,6 +124,7 @@ package struct CatalogTable: Equatable {
   package var counters: KeyRange { range("counter/") }
   package var restores: KeyRange { range("restore/") }
   package var builds: KeyRange { range("build/") }
+  package var rewrites: KeyRange { range("rewrite/") }
   package var advisoryQueues: KeyRange { range("advisory/") }
   package var movedRows: KeyRange { range("moved/") }
 

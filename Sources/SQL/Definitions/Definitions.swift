@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
+import FSSQLTypes
 import FSSchema
 
 /// The entry point for sessions and the row API. It passes each command to its editor.
@@ -25,6 +26,10 @@ package struct Definitions: DefinitionCommands {
 
   package func runConcurrently(_ definition: Syntax.Definition, text: String, _ session: SessionState) throws {
     try ConcurrentIndexBuild(session, database: session.identity.database).run(definition, text: text)
+  }
+
+  package func run(_ call: RewriteCall, _ session: SessionState) throws -> [Datum] {
+    try RewriteCommand(call, session).run()
   }
 
   package func run(_ change: Syntax.AccessChange, _ session: SessionState) throws {

@@ -19,6 +19,8 @@ package protocol DefinitionCommands: Sendable {
   func ignoresConcurrency(of definition: Syntax.Definition, _ session: SessionState) throws -> Bool
   /// Runs a statement with CONCURRENTLY, in transactions of its own. `text` is for the audit log.
   func runConcurrently(_ definition: Syntax.Definition, text: String, _ session: SessionState) throws
+  /// Runs a procedure for online rewrites, in transactions of its own. Returns the values of its output parameters.
+  func run(_ call: RewriteCall, _ session: SessionState) throws -> [Datum]
   /// Changes roles or privileges.
   func run(_ change: Syntax.AccessChange, _ session: SessionState) throws
   func analyze(_ targets: [Syntax.MaintenanceTarget], _ session: SessionState) throws

@@ -57,6 +57,7 @@
 // - TransactionIDs/ and SystemColumns/: the IDs and snapshots of transactions, and the handles behind `ctid`.
 // - Subscriptions/: the stored records of subscriptions, which the module SQLSubscriber runs.
 // - Expiry/: the list of the databases in which rows expire.
+// - Rewrites/: the records of the jobs of online rewrites, and the calls of their procedures.
 // - ResultCache/: the results of recent queries, and their validation.
 // - TextSearch/: the dictionaries that a session has loaded.
 // - Monitoring/: statement statistics, slow statements, sessions' activity and spans.

@@ -19,6 +19,7 @@ package struct Finding: Encodable, Equatable {
     case failedBackup = "failed-backup"
     case subscription
     case expiry
+    case rewrite
     case stuckLease = "stuck-lease"
     case containedTrap = "contained-trap"
     case failedLogins = "failed-logins"

@@ -100,6 +100,7 @@ package struct WorkloadReport: Decodable {
   var usage: [Usage]?
   var failingSubscriptions: [FailingSubscription]?
   var failingExpiry: [FailingExpiry]?
+  var troubledRewrites: [TroubledRewrite]?
   var lostConsumers: [LostConsumer]?
   var failedBackups: [FailedBackup]?
   var stuckLeases: [StuckLease]?

@@ -9,6 +9,7 @@ package struct WorkloadRules {
   private let limits: LimitRules
   private let subscriptions: [Finding]
   private let expiry: [FailingExpiry]
+  private let rewrites: [TroubledRewrite]
   private let lost: [LostConsumer]
   private let backups: [FailedBackup]
   private let leases: [StuckLease]
@@ -24,7 +25,8 @@ package struct WorkloadRules {
     limits = LimitRules(reports: reports)
     subscriptions = FailingSubscription.findings(in: reports)
     expiry = reports.flatMap { $0.failingExpiry ?? [] }
-    // A former leader may still list them too.
+    // A former leader may still list these too.
+    rewrites = reports.compactMap { $0.troubledRewrites }.first ?? []
     lost = reports.compactMap { $0.lostConsumers }.first ?? []
     // Every node lists them, but the leader is up to date.
     backups = (reports.first { $0.node == $0.leader } ?? reports.first)?.failedBackups ?? []
@@ -43,7 +45,7 @@ package struct WorkloadRules {
       delays, locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.reachedShares,
       limits.nearLimits,
       limits.largeDatabases, limits.nearlyFullDisks, subscriptions, expiry.map { $0.finding },
-      leases.map { $0.finding }, traps, logins, clocks,
+      rewrites.map { $0.finding }, leases.map { $0.finding }, traps, logins, clocks,
     ]
     return byRule.flatMap { $0.prefix(Self.findingsPerRuleMax) }
   }

@@ -18,6 +18,7 @@
 // - Requests/: statements over HTTP and gRPC, and `GET /v1/warnings`.
 // - RowAPI/: the calls of the row API on tables of SQL.
 // - Expiry/: schedules the deletion of expired rows.
+// - Rewrites/: schedules the jobs of online rewrites.
 // - Access/: the requests about tokens, the audit log and restores, and the background work of access control.
 // - Names/: SQL's names and keys in administrative requests and reports.
 // - Reports/: metrics, the rows of monitoring views, and the description of the workload.

@@ -288,7 +288,8 @@ package final class NodeSession: LocalSession {
       reply.oldestSnapshot = components.monitor.oldestSnapshot
       reply.retention = Retention(
         lane.catalog, isDiskFull: components.spaceBudget.lacksDiskSpace,
-        historyDuration: lane.settings.historyRetention, retirement: components.historyBudget.retirementLimits())
+        historyDuration: lane.settings.historyRetention, retirement: components.historyBudget.retirementLimits(),
+        changeBytesMax: lane.settings.changes.retainedBytesMax)
     }
     if active.request.reportsShards {
       reply.shards = Set(zip(active.request.calls, active.results).flatMap(keysRead).map(components.client.shard))

@@ -4,8 +4,8 @@ import FSPrimitives
 ///
 /// A step doubles after a success, and shrinks to a quarter after a failure. If the smallest load fails, the next rows are locked
 /// instead, and twice as many each time that this repeats. The build therefore advances however busy the table is.
-package struct BackfillPace {
-  package enum Step: Equatable {
+package struct BackfillPace: Sendable {
+  package enum Step: Equatable, Sendable {
     case load(rows: Int)
     case lock(rows: Int)
   }

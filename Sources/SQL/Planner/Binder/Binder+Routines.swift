@@ -57,6 +57,8 @@ extension Binder {
 
   /// Records the dependency on a routine, and the privileges that calling it needs.
   func noteUse(of routine: RoutineDescriptor, at location: Int) {
+    // A built-in procedure checks the caller's rights itself.
+    guard RewriteProcedure(routine) == nil else { return noteRoutine(.volatile) }
     if routine.language != .c { noteRoutine(routine.volatility) }
     // A stored expression is often bound without being evaluated. The invoker checks the privilege if it is.
     guard !isBindingStored else { return }

@@ -118,6 +118,9 @@ extension Binder {
   /// The built-in functions that release 1.2 lacks. The tests of the upgrade compare the functions of both releases.
   private static let functionsOfFourthVersion: Set<String> = ["fs_as_of", "fs_last_commit", "fs_snapshot_at"]
 
+  /// The system tables that release 1.2 lacks.
+  private static let tablesOfFourthVersion: Set<String> = ["fs_all_rewrites", "fs_rewrites"]
+
   /// Throws 55000 if a node of the previous release could not read a definition with this call.
   func checkCanStore(callOf function: Function) throws {
     guard function.definition == nil, Self.functionsOfFourthVersion.contains(function.name) else { return }
@@ -213,6 +216,9 @@ extension Binder {
     guard let view else {
       precondition(!isInternal || name.schema != nil, "internal text qualifies the names of relations")
       let relation = try names.relation(name)
+      if activeRecorder != nil, case .system(let table) = relation, Self.tablesOfFourthVersion.contains(table.name) {
+        try context.require(.fourth, for: "the system table \(table.name) in a definition")
+      }
       let columns = relation.columns.map { ViewDescriptor.Reference.Column(id: $0.id, name: $0.name) }
       var reference = ViewDescriptor.Reference(
         location: name.location, oid: relation.identity.oid, columns: columns, hasAlias: hasAlias)

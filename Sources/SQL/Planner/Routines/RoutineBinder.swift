@@ -39,7 +39,9 @@ struct RoutineBinder {
 
   /// Binds CALL.
   func procedure() throws -> (routine: BoundRoutine, inputs: [Expression]) {
-    guard let match = try resolve(among: binder.routines(named: syntax.name), as: .procedure) else {
+    var routines = try binder.routines(named: syntax.name)
+    if let builtIn = builtInProcedure { routines.append(builtIn.descriptor) }
+    guard let match = try resolve(among: routines, as: .procedure) else {
       throw failure(.procedure, isAmbiguous: false)
     }
     guard let declared = match.routine, declared.kind == .procedure else {
@@ -52,6 +54,11 @@ struct RoutineBinder {
   }
 
   // MARK: - Resolution
+
+  private var builtInProcedure: RewriteProcedure? {
+    guard let procedure = RewriteProcedure(rawValue: syntax.name.name) else { return nil }
+    return binder.names.routineSchemas(for: syntax.name).contains(SchemaDescriptor.system.oid) ? procedure : nil
+  }
 
   private func resolve(among routines: [RoutineDescriptor], as kind: RoutineKind) throws -> CallResolver.Match? {
     guard arguments.count <= RoutineDescriptor.parametersMax else { throw SQLError.tooManyArguments }

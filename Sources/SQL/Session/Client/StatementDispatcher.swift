@@ -143,6 +143,9 @@ final class StatementDispatcher {
     case .explain(_, let options): return try withCatalog { try explain(statement, options, parameters) }
     case .call:
       let arguments = try withCatalog { try execute(statement, parameters, rowsWanted: 1) }
+      if let routine = arguments.execution?.statement.procedure, let procedure = RewriteProcedure(routine.declared) {
+        return try call(procedure, returning: routine.resultColumns, arguments, of: statement)
+      }
       return try session.routines.call(procedure: arguments, controlsTransaction: blocks.isAlone)
     case .anonymousBlock(let language, let source):
       try withCatalog { try session.transaction.confirmCatalog() }
@@ -443,6 +446,28 @@ final class StatementDispatcher {
         .wrongObjectType, "cannot copy from partitioned table \"\(name.name)\"", hint: "Use COPY (SELECT …) TO.")
     }
     return table
+  }
+
+  /// `arguments` is the result of the statement's plan.
+  private func call(
+    _ procedure: RewriteProcedure, returning columns: [ResultColumn]?, _ arguments: consuming StatementResult,
+    of statement: PreparedStatement
+  ) throws -> StatementResult {
+    guard let values = try arguments.next(1)?.vectors.row(0) else {
+      preconditionFailure("the plan of CALL returns one row")
+    }
+    arguments.execution = nil
+    try blocks.requireNoBlock(procedure.rawValue)
+    let call = RewriteCall(procedure, values, text: statement.auditedText(hidesConstants: false))
+    if !call.isDryRun { try session.transaction.checkWritable("CALL") }
+    try blocks.commit()
+    session.leaveLane()
+    let outputs = try definitions.run(call, session)
+    var result = StatementResult(tag: "CALL")
+    guard let columns else { return result }
+    result.columns = columns
+    result.pending = Batch(columns: Array(columns.indices), rows: [outputs])
+    return result
   }
 
   /// The list of databases is in the default database's catalog.

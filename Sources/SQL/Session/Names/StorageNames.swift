@@ -96,7 +96,7 @@ package final class StorageNames {
     let last = parts.last.map { String(utf8: $0) } ?? ""
     let serviceTables = [
       AccessPolicy.tableName, AuditLog.tableName, SubscriptionStore.tableName, ExpiryRegistry.tableName,
-      KeyValueTable.leasesName,
+      KeyValueTable.leasesName, RewriteRegistry.tableName,
     ]
     if storage == database.catalogName || serviceTables.contains(storage) {
       return RelationName(last, schema: Self.ownSchema, in: database).text

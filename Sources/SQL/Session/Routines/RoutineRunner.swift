@@ -118,6 +118,9 @@ package final class RoutineRunner {
     }
     arguments.execution = nil
     let descriptor = routine.descriptor
+    guard RewriteProcedure(descriptor) == nil else {
+      throw SQLError(.activeTransaction, "\(descriptor.name) cannot be executed from a function or a DO block")
+    }
     // The end of a transaction would also end the routine's role and settings.
     let isPlain = descriptor.language != .sql && !descriptor.isSecurityDefiner && descriptor.settings.isEmpty
     let value = try value(of: routine, values, controlsTransaction: controlsTransaction && isPlain)

@@ -33,7 +33,7 @@ package final class SystemTable: Sendable {
       usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, PolicyListing.tables,
       routineTables,
       RoutineListing.tables, SlotFunctions.tables, PartitionListing.tables, SubscriptionListing.tables,
-      PublicationListing.tables, ShardingListing.tables, StatisticsListing.tables,
+      PublicationListing.tables, ShardingListing.tables, StatisticsListing.tables, RewriteListing.tables,
     ].flatMap { $0 } + MonitoringViews.tables
 
   /// The tables that `SystemRowCache` may hold. `pg_description` also has the comments on subscriptions, which are stored elsewhere.

@@ -42,6 +42,16 @@ final class DiagnosticReporter {
         try lanes.gather({ $0.diagnostics.workload($0.reporter.workload) }) {
           finish(Reply(outcome: .result, body: Diagnostics.merge($0)))
         }
+      case .capacity:
+        try lanes.gather({ $0.diagnostics.space }) { (spaces: [(dataBytes: UInt64, availableBytes: UInt64?)]) in
+          var row = JSONObjectWriter()
+          row.add("lanes", UInt64(spaces.count))
+          row.add("data_bytes", spaces.reduce(UInt64(0)) { $0 + $1.dataBytes })
+          if let bytes = spaces.compactMap({ $0.availableBytes }).min() { row.add("available_bytes", bytes) }
+          var json = JSONObjectWriter()
+          json.add("rows", [row.finish()])
+          finish(Reply(outcome: .result, body: json.finish()))
+        }
       case .events:
         var json = JSONObjectWriter()
         json.add("rows", lanes.group.eventLog.rows)

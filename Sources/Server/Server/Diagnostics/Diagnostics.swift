@@ -96,6 +96,7 @@ final class Diagnostics {
     if node.settings.me.node.isHost, let user = clients.mostMemory { json.add("most_sql_memory", json: user) }
     if case let failing = clients.failingSubscriptions, !failing.isEmpty { json.add("failing_subscriptions", failing) }
     if case let failing = clients.failingExpiry, !failing.isEmpty { json.add("failing_expiry", failing) }
+    if case let troubled = clients.troubledRewrites, !troubled.isEmpty { json.add("troubled_rewrites", troubled) }
     if case let lost = clients.lostConsumers, !lost.isEmpty { json.add("lost_consumers", lost) }
     if node.settings.me.node.isHost, case let failed = node.catalog.backupResults.filter({ $0.failure != nil }),
       !failed.isEmpty
@@ -131,6 +132,9 @@ final class Diagnostics {
     }
     return json.finish()
   }
+
+  /// This lane's data, and the space that the node has left according to this lane.
+  var space: (dataBytes: UInt64, availableBytes: UInt64?) { (node.diskStatus.data, diskSpace.availableBytes) }
 
   private func disk(at now: Instant) -> [UInt8] {
     var json = JSONObjectWriter()

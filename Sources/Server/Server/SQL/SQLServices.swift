@@ -64,6 +64,7 @@ package protocol ClientWorkload: WorkloadContext {
   var mostMemory: [UInt8]? { get }
   var failingSubscriptions: [[UInt8]] { get }
   var failingExpiry: [[UInt8]] { get }
+  var troubledRewrites: [[UInt8]] { get }
   var lostConsumers: [[UInt8]] { get }
   var containedTraps: [[UInt8]] { get }
 }

@@ -51,7 +51,7 @@ final class ExpiryScheduler {
     }
     guard !isPolling, now >= nextPoll else { return }
     let skipped = busy
-    isPolling = run(for: .task("expiry"), in: sessions) { [progress] host, engine in
+    isPolling = sessions.compute(for: .task("expiry")) { [progress] host, engine in
       try ExpiryPoll(engine: engine, host: host).run(from: progress, skipping: skipped)
     } then: { [self] outcome in
       isPolling = false
@@ -84,7 +84,7 @@ final class ExpiryScheduler {
   private func startWorker(for target: ExpiryTarget, of claimant: Claimant, in sessions: SQLSessions) -> Bool {
     guard let start = progress[target] else { return false }
     let owner = TrapOwner.task("expiry of table \(target.table) in database \(target.database.oid)")
-    return run(for: owner, in: sessions) { host, engine in
+    return sessions.compute(for: owner) { host, engine in
       ExpiryWorker(target, from: start, engine: engine, host: host).run()
     } then: { [self] outcome in
       workers.release(for: claimant)
@@ -102,26 +102,6 @@ final class ExpiryScheduler {
       if hasMore { enqueue(target) } else { busy.remove(target) }
       startWorkers(in: sessions)
     }
-  }
-
-  /// Like `SQLSessions.call`, for work with any result. A trap is a failure.
-  private func run<Value: Sendable>(
-    for owner: TrapOwner, in sessions: SQLSessions,
-    _ work: @escaping @Sendable (SessionFiber, SQLEngine) throws -> Value,
-    then done: @escaping (Result<Value, SQLError>) -> Void
-  ) -> Bool {
-    let outcome = Outcome<Value>()
-    return sessions.call(for: owner) { fiber, engine in
-      let result = Result { try work(fiber, engine) }.mapError { SQLError($0) }
-      outcome.result.withLock { $0 = result }
-      return Reply(outcome: .done)
-    } then: { _ in
-      done(outcome.result.withLock { $0 })
-    }
-  }
-
-  private final class Outcome<Value: Sendable>: Sendable {
-    let result = SessionMutex<Result<Value, SQLError>>(.failure(.trapped(afterRequestingCommit: false)))
   }
 
   // MARK: - Reports

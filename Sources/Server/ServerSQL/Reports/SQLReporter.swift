@@ -74,6 +74,7 @@ final class SQLReporter: SQLReports {
   func addProcessMetrics(to page: inout Exposition) {
     SubscriptionMonitor(service: sql.subscriptions).addMetrics(to: &page)
     sql.expiry.addMetrics(to: &page)
+    sql.rewrites.addMetrics(to: &page)
     sql.consumers.addMetrics(to: &page)
     sql.shared.traps.addMetrics(to: &page)
   }
@@ -135,6 +136,7 @@ final class SQLReporter: SQLReports {
         for: query.argument, now: Int64(FSRing.wallTime() / 1_000), startedAt: monitor.node.startedAt, to: &json)
     case .resetUsage: monitor.usage.reset(query.argument)
     case .resetStatementStatistics: monitor.resetStatistics()
+    case .surveyRewrites: sql.surveyRewrites()
     case .cancelStatement, .terminateSession:
       guard let processID = Int32(String(decoding: query.argument, as: UTF8.self)) else {
         return Reply(Problem(.invalidArgument, "The argument must be the pid of a session."))

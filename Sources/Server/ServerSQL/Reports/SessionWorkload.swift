@@ -67,6 +67,8 @@ struct SessionWorkload: ClientWorkload {
 
   var failingExpiry: [[UInt8]] { sql.expiry.failures }
 
+  var troubledRewrites: [[UInt8]] { sql.rewrites.troubledJobs }
+
   var lostConsumers: [[UInt8]] { sql.consumers.lostConsumers }
 
   /// The ledger is the whole node's, so only the first lane reports it.

@@ -65,6 +65,7 @@ final class SQLSessions: SessionRunner {
   private let registration: RegistrationScheduler
   private let replicaRules = ReplicaRuleScheduler()
   let expiry: ExpiryScheduler
+  let rewrites: RewriteScheduler
   let consumers = ConsumerMonitor()
   private let node: Node
   private let inbox: Inbox
@@ -108,6 +109,7 @@ final class SQLSessions: SessionRunner {
     registration = RegistrationScheduler(log: log)
     self.node = node
     expiry = ExpiryScheduler(roles: node.roles)
+    rewrites = RewriteScheduler(roles: node.roles, log: log)
     self.inbox = inbox
     self.shared = shared
     self.tracing = tracing
@@ -258,6 +260,25 @@ final class SQLSessions: SessionRunner {
     return fiber != nil
   }
 
+  /// Like `call`, for the node's own work with any result. A trap is a failure.
+  func compute<Value: Sendable>(
+    for owner: TrapOwner, _ work: @escaping @Sendable (SessionFiber, SQLEngine) throws -> Value,
+    then done: @escaping (Result<Value, SQLError>) -> Void
+  ) -> Bool {
+    let outcome = Outcome<Value>()
+    return call(for: owner) { fiber, engine in
+      let result = Result { try work(fiber, engine) }.mapError { SQLError($0) }
+      outcome.result.withLock { $0 = result }
+      return Reply(outcome: .done)
+    } then: { _ in
+      done(outcome.result.withLock { $0 })
+    }
+  }
+
+  private final class Outcome<Value: Sendable>: Sendable {
+    let result = SessionMutex<Result<Value, SQLError>>(.failure(.trapped(afterRequestingCommit: false)))
+  }
+
   private func nextProcessID() -> Int32 {
     repeat {
       lastProcessNumber = lastProcessNumber % (processIDCount - 1) + 1
@@ -330,8 +351,15 @@ final class SQLSessions: SessionRunner {
     registration.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     replicaRules.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     expiry.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
+    rewrites.startIfDue(node.catalog, isLeader: node.isLeader, in: self)
     consumers.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     if node.isLeader, node.catalog.table(named: StorageName.catalog) != nil { sweepIfDue(at: now) }
+  }
+
+  /// Called on the first lane when a procedure has changed the record of an online rewrite.
+  func surveyRewrites() {
+    rewrites.requestSurvey()
+    rewrites.startIfDue(node.catalog, isLeader: node.isLeader, in: self)
   }
 
   func measureClientLoad() -> [ClientLoad] {

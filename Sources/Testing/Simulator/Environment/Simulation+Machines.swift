@@ -157,12 +157,15 @@ extension Simulation {
     if leader(of: Node.systemShard) !== machine { counters.count(.leadersDiffer) }
   }
 
-  /// The sweeper asks for the sizes of retired tables. A query that arrives before a crash or during a pause times out.
+  private static let answeredQueries: [DiagnosticRequest.Kind] = [.tableSizes, .capacity, .surveyRewrites]
+
+  /// The sweeper and rewrites ask for the sizes of tables. A query that arrives before a crash or during a pause times out.
   private func answerSizes(_ query: DiagnosticQuery, on machine: Machine) {
     let generation = machine.generation
     sql?.spawn(after: .zero) { [self] _ in
       guard machine.generation == generation, !isPaused(machine), let node = machine.node else { return }
       var json = JSONObjectWriter()
+      // The other queries have no argument, and so get no rows.
       json.add("rows", node.measure(DiagnosticRequest.numbers(in: query.argument).map { TableID($0) }))
       stepNode(machine, .diagnosticAnswered(query, Reply(outcome: .result, body: json.finish())))
     }
@@ -191,7 +194,9 @@ extension Simulation {
     for (id, reply) in effects.replies { sendReply(reply, number: id.rawValue, from: machine) }
     for (id, reply) in effects.sessionReplies { sql?.deliver(reply, to: id) }
     for (id, request) in effects.sqlTableRequests { sql?.workers.run(request, id: id, on: machine) }
-    for query in effects.diagnosticQueries where query.kind == .tableSizes { answerSizes(query, on: machine) }
+    for query in effects.diagnosticQueries where Self.answeredQueries.contains(query.kind) {
+      answerSizes(query, on: machine)
+    }
     if let failed = effects.failed {
       trace.log(now, "\(machine.id) failed: \(failed.text)")
       counters.count(.nodeFailed)
