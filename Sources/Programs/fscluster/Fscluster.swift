@@ -19,6 +19,7 @@ import FSPrimitives
 /// - Status/ and Diagnostics/: the status report, and the commands `doctor`, `top`, `profile` and `debug-bundle`.
 /// - Check/: the command `check`, and its stored result.
 /// - Rehearsal/: the command `backup rehearse`, and its scratch node.
+/// - Rewrites/: the commands that start an online rewrite.
 /// - Locks/: the commands `lock`, `locks` and `leases`.
 /// - Settings/: the commands for the cluster settings.
 /// - Datacenters/ and Upgrades/: the commands for a standby, a witness and a rolling upgrade.
@@ -52,6 +53,8 @@ struct Fscluster: ParsableCommand {
       DatacenterCommand.self, Snapshots.self, TransactionsCommand.self, Leader.self,
       Shards.self, Replicas.self, Split.self, Detach.self,
       Merge.self,
+      RewriteCommand.self, DistributeCommand.self, UndistributeCommand.self, SplitGroupCommand.self,
+      IsolateCommand.self,
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
       CheckCommand.self, DoctorCommand.self, TopCommand.self, ProfileCommand.self, DebugBundleCommand.self,
       SettingsCommand.self, ClockCommand.self, Upgrade.self,

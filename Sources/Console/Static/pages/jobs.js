@@ -1,22 +1,24 @@
-// Splits, merges, moves, leadership transfers and drains.
+// Splits, merges, moves, leadership transfers, drains and online rewrites.
 
-import { get, request } from "../lib/api.js";
+import { get, query, request } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
 import { confirmAndPerform } from "../ui/dialog.js";
 import { Table } from "../ui/table.js";
 import { badge, card, link, loaded, notice } from "../ui/widgets.js";
 
-const tones = { done: "good", cancelled: "neutral", cancelling: "warning" };
+const tones = { done: "good", cancelled: "neutral", cancelling: "warning", paused: "warning", failed: "bad" };
+
+const stateColumn = {
+  title: "State",
+  value: (job) => job.state,
+  cell: ({ state }) => badge({ tone: tones[state] ?? "info", label: format.capitalized(state) }),
+};
 
 const columns = [
   { title: "Job", value: (job) => job.id },
   { title: "Kind", value: (job) => format.capitalized(job.kind) },
-  {
-    title: "State",
-    value: (job) => job.state,
-    cell: ({ state }) => badge({ tone: tones[state] ?? "info", label: format.capitalized(state) }),
-  },
+  stateColumn,
   {
     title: "Shards",
     value: (job) => job.shards.join(),
@@ -25,6 +27,56 @@ const columns = [
   { title: "Nodes", value: (job) => job.nodes.join(), cell: (job) => job.nodes.map((id) => h("span.chip", {}, id)) },
   { title: "Reason", value: (job) => job.reason, class: "wrap" },
 ];
+
+const rewriteQuery = `select id, database::text, description, state, phase, pause_reason, waiting_for, rows_copied,
+  rows_compared, started_at::text, error from pg_catalog.fs_all_rewrites`;
+
+const rewriteName = (job) => `${job.database}/${job.id}`;
+
+function rewriteProgress({ state, phase, rows_copied: copied, rows_compared: compared }) {
+  const rows = format.plural(copied, "row");
+  if (state === "done") return `${rows} copied`;
+  if (phase === "copy") return `Copy: ${rows}`;
+  return phase === "compare" ? `Compare: ${format.integer(compared)} of ${rows}` : format.capitalized(phase);
+}
+
+function rewriteDetail(job) {
+  if (job.pause_reason === "request") return "Paused on request";
+  return job.error ?? (job.waiting_for ? `Waiting for ${job.waiting_for}` : "");
+}
+
+/** Returns a view of the online rewrites that the user may manage. It is empty while there are none. */
+function rewriteList(load) {
+  const list = load(() => query(rewriteQuery), 2000);
+  const cancel = (job) =>
+    confirmAndPerform(
+      `Cancel job ${rewriteName(job)}?`,
+      h("p", {}, `${format.capitalized(job.description)}. The tables stay as they were, and the copy is removed.`),
+      "Cancel job",
+      () => query("call pg_catalog.fs_cancel_rewrite($1, false)", [job.id], job.database).then(() => list.refresh()),
+    );
+  const cancelButton = (job) =>
+    ["queued", "running", "paused"].includes(job.state) &&
+    h("button.button.small", { "aria-label": `Cancel job ${rewriteName(job)}`, onclick: () => cancel(job) }, "Cancel");
+  const table = new Table({
+    key: rewriteName,
+    sortBy: "Started",
+    descending: true,
+    label: "Rewrites",
+    pageSize: 10,
+    columns: [
+      { title: "Job", value: rewriteName },
+      { title: "Request", value: (job) => job.description, class: "wrap" },
+      stateColumn,
+      { title: "Progress", value: rewriteProgress },
+      { title: "Started", value: (job) => job.started_at, cell: (job) => job.started_at.slice(0, 19) },
+      { title: "Detail", value: rewriteDetail, class: "wrap" },
+      { title: "Action", cell: cancelButton },
+    ],
+  });
+  return () =>
+    list.value?.length > 0 && loaded([list], (jobs) => card({ title: "Rewrites", flush: true }, table.view(jobs)));
+}
 
 function balanceNotice({ balanced, passed_over: skipped }) {
   if (skipped.length) {
@@ -41,6 +93,7 @@ function balanceNotice({ balanced, passed_over: skipped }) {
 export function jobsPage({ load }) {
   const jobs = load(() => get("/v1/jobs"), 2000);
   const events = load(() => get("/v1/events"), 4000);
+  const rewrites = rewriteList(load);
   const cancel = (job) =>
     confirmAndPerform(
       `Cancel job ${job.id}?`,
@@ -75,6 +128,7 @@ export function jobsPage({ load }) {
     loaded([jobs, events], (current, past) => [
       balanceNotice(current),
       card({ title: "Running", flush: true }, running.view(current.jobs)),
+      rewrites(),
       card({ title: "Finished", flush: true, actions: finished.filterBox() }, finished.view(past.events)),
     ]);
   return { view };
