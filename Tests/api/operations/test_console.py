@@ -285,6 +285,17 @@ class Pages(SignedIn):
             browser.press(Keys.ENTER)
             self.assertEqual(running.result().json["sqlstate"], "57014")
 
+    def test_a_rewrite_is_listed_and_cancelled(self):
+        cluster.run_fscluster("sql", "-c", "create table rewritten (id int primary key)")
+        job = json.loads(cluster.run_fscluster("rewrite", "rewritten", "--pause-before", "copy", "--json"))["id"]
+        browser.open("jobs", "Jobs")
+        browser.click(f"[aria-label='Cancel job filestore/{job}']")
+        browser.wait_for("dialog[open]", "public.rewritten")
+        browser.tab_to("dialog button", "Cancel job")
+        browser.press(Keys.ENTER)
+        browser.wait_for("table[aria-label='Rewrites']", "Cancelled")
+        cluster.run_fscluster("sql", "-c", "drop table rewritten")
+
     def test_a_job_is_cancelled_only_after_confirmation(self):
         job = cluster.call("POST", "/v1/nodes/n3/drain").json["id"]
         browser.open("jobs", "Jobs")

@@ -10,8 +10,6 @@ import subprocess
 import threading
 import unittest
 
-import psycopg
-
 import marks
 import postgres
 from cluster import FSCLUSTER, Cluster
@@ -64,8 +62,8 @@ class ScaleOut(unittest.TestCase):
         return outputs
 
     @contextlib.contextmanager
-    def application(self, retried=()):
-        """Takes orders on one connection, with prepared statements. Any error that is not `retried` fails the test."""
+    def application(self):
+        """Takes orders on one connection, with prepared statements. Any error fails the test."""
         has_begun, is_over = threading.Event(), threading.Event()
 
         def take_orders(connection):
@@ -74,12 +72,11 @@ class ScaleOut(unittest.TestCase):
                 # The last order begins after the section has ended.
                 is_last = is_over.wait(0.02)
                 key = [random.randint(1, 100), random.randint(1, 20)]
-                with contextlib.suppress(*retried):
-                    with connection.transaction():
-                        connection.execute("update customers set spent = spent + 10 where tenant = %s and id = %s", key)
-                        connection.execute("insert into orders (tenant, customer, product, total) values (%s, %s, 1, 10)", key)
-                    self.orders += 1
-                    has_begun.set()
+                with connection.transaction():
+                    connection.execute("update customers set spent = spent + 10 where tenant = %s and id = %s", key)
+                    connection.execute("insert into orders (tenant, customer, product, total) values (%s, %s, 1, 10)", key)
+                self.orders += 1
+                has_begun.set()
 
         with postgres.connect(self.cluster, 2) as connection, concurrent.futures.ThreadPoolExecutor(1) as pool:
             connection.prepare_threshold = 0
@@ -98,8 +95,8 @@ class ScaleOut(unittest.TestCase):
         self.orders = 0
         self.follow("1. Start with one shard")
         self.sql.execute(OTHER_TABLES)
-        self.follow("2. Choose how to divide it")
-        with self.application(retried=(psycopg.errors.SerializationFailure, psycopg.errors.DeadlockDetected)):
+        self.assertIn("The copy needs about", self.follow("2. Check the plan")[0])
+        with self.application():
             self.follow("3. Convert the live database")
         self.follow("If the tables are already partitioned")
         self.follow("If each tenant has a schema")
@@ -107,7 +104,7 @@ class ScaleOut(unittest.TestCase):
         self.assertIn("(schema tenant_a", self.group("notes"))
 
         groups, plans, _ = self.follow("4. Check the groups")
-        self.assertRegex(groups, r"filestore \(hash 3 of 12\) +\| customers_3, orders_3\n")
+        self.assertRegex(groups, r"filestore \(hash 3 of 12\) +\| customers\w+, orders\w+\n")
         self.assertEqual(["Crosses Groups: yes" in plan for plan in plans.split("QUERY PLAN")[1:]], [False, True], plans)
 
         with self.application():
@@ -117,6 +114,12 @@ class ScaleOut(unittest.TestCase):
             self.assertEqual(sorted(leaders.values()), sorted(2 * [f"n{node}" for node in range(1, 7)]))
             self.sql.execute("select count(*) from orders")
             self.cluster.wait(lambda: "count" in self.follow("6. Find the statements that cross groups")[0], "the query is listed", pause=1)
+            self.follow("7. Grow later")
+            names = [name for (name,) in self.sql.execute("select colocation_group from fs_table_sharding where table_name like 'orders%'") if name]
+            self.assertEqual(len(set(names)), 14, names)
+            self.assertTrue(any("hash 15 of 24" in name for name in names), names)
+            self.follow("Return to one shard")
+            self.assertEqual(self.group("orders"), self.group("products"))
             self.follow("Remove nodes again")
 
         # The guide itself enters one order.

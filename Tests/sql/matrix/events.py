@@ -324,7 +324,7 @@ class Attach(Event, name="attach"):
 
 
 class Conversion(Event, name="conversion"):
-    """Replaces the main table by a partitioned one, as step 3 of Docs/Operating/Scale-out.md does."""
+    """Replaces the main table by a partitioned one by hand: it copies the rows under a lock."""
 
     omitted = ("*/typed", "partitioning")
     # The guide says to create these again. They are taken from a dump.
