@@ -253,6 +253,7 @@ class OtherChanges(Case):
     def test_a_drop_cancels_the_job_and_frees_the_other_tables(self):
         self.admin.execute(SHOP)
         job = self.hold(DISTRIBUTE_SHOP)
+        self.assert_checks_clean()
         self.other.execute("drop table customers cascade; insert into history values (1, 1000)")
         # The job may already have noticed the drop.
         self.fails((errors.QueryCanceled, errors.ObjectNotInPrerequisiteState), f"call fs_resume_rewrite({job})")

@@ -28,11 +28,12 @@ struct StorageSurvey {
       // A restore claims its storage before it writes the descriptors.
       try Self.tokensOfRestores(in: catalog, transaction.storage).isEmpty
     else { return CheckReport() }
+    let ofRewrites = Set(transaction.stored.markedTables.flatMap { $0.rewrite?.outcome?.storage ?? [] })
     var report = CheckReport()
     for stored in node.directory.tables(withPrefix: StorageName.start(token: token)) {
       try node.checkInterrupt()
       guard let id = StorageName.parse(stored.name)?.id, transaction.stored.table(owning: stored.name) == nil,
-        transaction.stored.tables(rewrittenInto: stored.name).isEmpty,
+        !ofRewrites.contains(stored.name),
         let claim = try reader.rows([.claim(id)])[0], KeyValueTable.value(in: claim).isEmpty
       else { continue }
       report.problems.append(Self.unowned(stored, "No table or index uses"))
