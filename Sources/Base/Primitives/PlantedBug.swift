@@ -169,6 +169,12 @@
     case movedRowSkipped = "moved-row-skipped"
     /// A concurrent index build writes the entries of rows that it has not locked.
     case backfillWithoutLocks = "backfill-without-locks"
+    /// An update does not change the new storage of an online rewrite.
+    case rewriteWriterMissesTarget = "rewrite-writer-misses-target"
+    /// The copy of an online rewrite replaces a row's copy with the older version that it has read.
+    case rewriteCopyOverwrites = "rewrite-copy-overwrites"
+    /// The copy of an online rewrite includes rows that were deleted after it has read them.
+    case rewriteCopyRevives = "rewrite-copy-revives"
     /// A foreign key is checked without locking the referenced key.
     case referenceNotLocked = "reference-not-locked"
     /// A lock that was moved from the leader's memory to the shard excludes nobody.
@@ -315,6 +321,8 @@
     case slotReleasesUnconfirmed = "slot-releases-unconfirmed"
     /// Updates that exchange unique values are decoded as updates.
     case slotIgnoresUniqueOrder = "slot-ignores-unique-order"
+    /// A slot sends the writes to the new storage of an online rewrite as changes of the table.
+    case slotSendsRewriteCopy = "slot-sends-rewrite-copy"
     /// A transaction does not record the versions of a published row that it has replaced itself.
     case ownVersionNotRecorded = "own-version-not-recorded"
     /// A rollback to a savepoint keeps the records of the changes that it undoes.

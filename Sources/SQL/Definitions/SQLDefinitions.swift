@@ -20,6 +20,7 @@
 // - Editors/: one editor for each kind of object, and LOCK TABLE.
 // - Propagation/: applies a change to the partitions and inheritors below a table.
 // - Reactions/: what slots, feeds, fences, expiry and foreign keys do after any change.
+// - Rewrites/: online rewrites, which change a type, a key or the distribution of a table while its writers continue.
 // - Partitions/: attaches and detaches partitions.
 // - Inheritance/: INHERITS and [NO] INHERIT.
 // - Access/: roles and privileges.
@@ -33,6 +34,7 @@
 // - Options/: the list of the storage parameters that have an effect.
 // - Sharding/: the storage parameters that place a table, and the choice of its colocation group.
 // - Expiry/: the storage parameter that makes rows expire.
+// - Rewrites/: online rewrites, which copy a table to new storage while its writers continue.
 // - Templates/: copies a database for CREATE DATABASE … TEMPLATE.
 // - Restore/: creates objects and roles from the catalog in a backup. `RestoreService` serves the calls of `fscluster restore`.
 // - Integrity/: compares rows with their indexes and constraints. `IntegrityService` serves the calls of `fscluster check`.

@@ -37,11 +37,14 @@ package struct TableDescriptor: Codable, Sendable {
     var isExpiryRevoked: Bool?
     var expiryOptions: ExpiryOptions?
     var temporaryGrants: AccessList?
+    var rewrite: PendingRewrite?
+    var isGeneratedPartition: Bool?
+    var formerStorage: [FormerStorage]?
 
     private enum CodingKeys: CodingKey {
       case partitionKey, partitionOf, parents, children, publications, typedStorage, sharding
-      case temporaryGrants, expiryColumn, isExpiryRevoked, expiryOptions
-      case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
+      case temporaryGrants, expiryColumn, isExpiryRevoked, expiryOptions, rewrite, isGeneratedPartition
+      case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity, formerStorage
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
         comment, revision, conversion, hints
@@ -173,6 +176,25 @@ package struct TableDescriptor: Codable, Sendable {
   package var isExpiryRevoked: Bool {
     get { fields.value.isExpiryRevoked == true }
     set { fields.value.isExpiryRevoked = newValue ? true : nil }
+  }
+  /// Set while the table takes part in an online rewrite. It is recorded from cluster version 4.
+  package var rewrite: PendingRewrite? {
+    get { fields.value.rewrite }
+    set { fields.value.rewrite = newValue }
+  }
+  /// See `PendingRewrite.gate`. Every writer reads it, so it copies nothing for an unmarked table.
+  package var rewriteGate: OID? { fields.value.rewrite.isSet ? fields.value.rewrite?.gate : nil }
+  /// Whether this is a partition that the distribution of a table has created. Its root then stands for it towards users. It is
+  /// recorded from cluster version 4.
+  package var isGeneratedPartition: Bool {
+    get { fields.value.isGeneratedPartition == true }
+    set { fields.value.isGeneratedPartition = newValue ? true : nil }
+  }
+  /// The stored tables that online rewrites have replaced in this table or below it, and that may still have idempotency records. A
+  /// partition has none. It is recorded from cluster version 4.
+  package var formerStorage: [FormerStorage] {
+    get { fields.value.formerStorage ?? [] }
+    set { fields.value.formerStorage = newValue.isEmpty ? nil : newValue }
   }
   /// Set for a materialized view.
   package var materialized: MaterializedQuery? {
@@ -314,6 +336,7 @@ package struct TableDescriptor: Codable, Sendable {
     if let key = partitionKey, key.columns.isEmpty || !key.usedColumns.allSatisfy(ids.contains) { return false }
     if let expiryColumn, !ids.contains(expiryColumn) { return false }
     guard expiryOptions.isValid else { return false }
+    if let target = rewrite?.target, !target.isConsistent(with: self) { return false }
     guard publications.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     guard triggers.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)

@@ -17,6 +17,8 @@ package final class StoredCatalog: Sendable {
   /// Set if the catalog also has a session's temporary objects or adopted definitions: the same version without them.
   package let shared: StoredCatalog?
   package let size: CatalogSize
+  /// Whether any table takes part in an online rewrite.
+  package let hasMarkedTables: Bool
   let index: CatalogIndex
   private let statisticsByTable: SortedMap<OID, CatalogObject>
 
@@ -30,6 +32,7 @@ package final class StoredCatalog: Sendable {
     version: [UInt8]?, isProvisional: Bool, _ index: CatalogIndex, _ statistics: SortedMap<OID, CatalogObject>,
     size: CatalogSize, shared: StoredCatalog? = nil
   ) {
+    hasMarkedTables = index.hasMembers(.markedTables)
     self.size = size
     self.shared = shared
     self.version = version
@@ -260,6 +263,12 @@ package final class StoredCatalog: Sendable {
     index.members(of: .named(storage)).lazy.compactMap(\.table).first { table in
       table.storage == storage || table.indexes.contains { $0.storage == storage }
     }
+  }
+
+  /// Returns the tables whose `RewriteTarget` uses the stored table with this name, in ascending order of their OIDs.
+  package func tables(rewrittenInto storage: String) -> [TableDescriptor] {
+    let tables: [TableDescriptor] = index.members(of: .named(storage)).compactMap { $0.table }
+    return tables.filter { $0.rewrite?.target?.storage.contains(storage) == true }.sorted { $0.oid < $1.oid }
   }
 
   /// Returns the table whose rows are in the stored table with this name.

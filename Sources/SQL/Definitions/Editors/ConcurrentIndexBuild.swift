@@ -27,8 +27,6 @@ struct ConcurrentIndexBuild {
 
   private typealias Position = (storage: String, rest: KeyRange?)
 
-  /// How long a load waits for a writer. Deadlock detection ignores such a short wait, and so never aborts the writer because of it.
-  private static let loadLockTimeout = "20ms"
   private static let removed = SQLError(.objectNotInPrerequisiteState, "the index was dropped while it was being built")
 
   init(_ session: SessionState, database: DatabaseDescriptor) {
@@ -160,14 +158,10 @@ struct ConcurrentIndexBuild {
     }
   }
 
-  /// A load commits in two phases, which does not pay for a small table. A row has many entries in an inverted index.
   private func initialPace(for oid: OID) throws -> BackfillPace {
     let transaction = session.transaction
     guard case .index(let index, let table)? = transaction.catalog.relation(oid) else { throw Self.removed }
-    let least = min(session.statement.loadSettings.rowsMin, LoadSettings().rowsMin)
-    let range = try transaction.layout(of: table).wholeRange
-    let isSmall = try transaction.storage.execute([.scan(range, limit: 3 * least, .never)])[0].page.rest == nil
-    return BackfillPace(loadSizes: least...(index.method.isInverted ? 4 : 32) * least, onlyLocks: isSmall)
+    return try BackfillPace(for: transaction.layout(of: table), hasInvertedIndex: index.method.isInverted, session)
   }
 
   /// Writes the entries of the next rows. If the table was rewritten in the meantime, the build starts again.
@@ -182,10 +176,9 @@ struct ConcurrentIndexBuild {
     let done: (rows: Int, rest: KeyRange?)
     switch step {
     case .load(let count):
-      let timeout = try session.show("lock_timeout").value
-      try session.set("lock_timeout", to: Self.loadLockTimeout, isLocal: true)
-      done = try TableRebuilder(session).fill(index, of: table, in: range, rowsMax: count)
-      try session.set("lock_timeout", to: timeout, isLocal: true)
+      done = try BackfillLocks(session).waitingBriefly {
+        try TableRebuilder(session).fill(index, of: table, in: range, rowsMax: count)
+      }
     case .lock(let count):
       let page = try transaction.storage.execute([.scan(range, limit: count, .never)])[0].page
       let rows = try lock(page.rows)
@@ -199,17 +192,11 @@ struct ConcurrentIndexBuild {
     return ((table.storage, done.rest), progress)
   }
 
-  /// Returns the latest versions of those rows that still exist. It waits only for a single row, so that the build holds no lock
-  /// that would make a writer deadlock.
   private func lock(_ rows: [KeyedRow]) throws -> [KeyedRow] {
     #if PLANTED_BUGS
       if PlantedBug.backfillWithoutLocks.isPlanted { return rows }
     #endif
-    let keys = rows.map(\.key)
-    return zip(keys, try session.transaction.storage.lock(keys, SessionLock(.share, waits: keys.count == 1))).compactMap
-    { key, row in
-      row.map { KeyedRow(key: key, row: $0) }
-    }
+    return try BackfillLocks(session).lock(rows)
   }
 
   /// Removes an index that is not valid, and the record of its build. Without `waits`, throws 55P03 if a step is running.
@@ -223,5 +210,43 @@ struct ConcurrentIndexBuild {
         try editor.releaseStorage(table.indexes.remove(at: position).storage)
       }
     }
+  }
+}
+
+/// How a step of a concurrent index build or of an online rewrite locks, so that it never makes a writer deadlock.
+struct BackfillLocks {
+  private let session: SessionState
+
+  /// Deadlock detection ignores such a short wait, and so never aborts the writer because of it.
+  private static let briefTimeout = "20ms"
+
+  init(_ session: SessionState) { self.session = session }
+
+  /// Runs `body`, which gets 55P03 if it has to wait for a writer more than briefly. After an error, the transaction must be rolled back.
+  func waitingBriefly<Result>(_ body: () throws -> Result) throws -> Result {
+    let timeout = try session.show("lock_timeout").value
+    try session.set("lock_timeout", to: Self.briefTimeout, isLocal: true)
+    let result = try body()
+    try session.set("lock_timeout", to: timeout, isLocal: true)
+    return result
+  }
+
+  /// Locks rows for share, and returns the latest versions of those that still exist. It waits only for a single row, and so holds no
+  /// other one meanwhile. Throws 55P03.
+  func lock(_ rows: [KeyedRow]) throws -> [KeyedRow] {
+    let keys = rows.map(\.key)
+    let latest = try session.transaction.storage.lock(keys, SessionLock(.share, waits: keys.count == 1))
+    return zip(keys, latest).compactMap { key, row in row.map { KeyedRow(key: key, row: $0) } }
+  }
+}
+
+extension BackfillPace {
+  /// Creates the pace for the rows of a table. A load commits in two phases, which does not pay for a small table.
+  ///
+  /// - Parameter hasInvertedIndex: Whether a row has many entries.
+  init(for layout: TableLayout, hasInvertedIndex: Bool, _ session: SessionState) throws {
+    let least = min(session.statement.loadSettings.rowsMin, LoadSettings().rowsMin)
+    let page = try session.transaction.storage.execute([.scan(layout.wholeRange, limit: 3 * least, .never)])[0].page
+    self.init(loadSizes: least...(hasInvertedIndex ? 4 : 32) * least, onlyLocks: page.rest == nil)
   }
 }

@@ -51,7 +51,7 @@ final class ExpiryScheduler {
     }
     guard !isPolling, now >= nextPoll else { return }
     let skipped = busy
-    isPolling = run(for: .task("expiry"), in: sessions) { [progress] host, engine in
+    isPolling = sessions.compute(for: .task("expiry")) { [progress] host, engine in
       try ExpiryPoll(engine: engine, host: host).run(from: progress, skipping: skipped)
     } then: { [self] outcome in
       isPolling = false
@@ -84,7 +84,7 @@ final class ExpiryScheduler {
   private func startWorker(for target: ExpiryTarget, of claimant: Claimant, in sessions: SQLSessions) -> Bool {
     guard let start = progress[target] else { return false }
     let owner = TrapOwner.task("expiry of table \(target.table) in database \(target.database.oid)")
-    return run(for: owner, in: sessions) { host, engine in
+    return sessions.compute(for: owner) { host, engine in
       ExpiryWorker(target, from: start, engine: engine, host: host).run()
     } then: { [self] outcome in
       workers.release(for: claimant)
@@ -104,33 +104,17 @@ final class ExpiryScheduler {
     }
   }
 
-  /// Like `SQLSessions.call`, for work with any result. A trap is a failure.
-  private func run<Value: Sendable>(
-    for owner: TrapOwner, in sessions: SQLSessions,
-    _ work: @escaping @Sendable (SessionFiber, SQLEngine) throws -> Value,
-    then done: @escaping (Result<Value, SQLError>) -> Void
-  ) -> Bool {
-    let outcome = Outcome<Value>()
-    return sessions.call(for: owner) { fiber, engine in
-      let result = Result { try work(fiber, engine) }.mapError { SQLError($0) }
-      outcome.result.withLock { $0 = result }
-      return Reply(outcome: .done)
-    } then: { _ in
-      done(outcome.result.withLock { $0 })
-    }
-  }
-
-  private final class Outcome<Value: Sendable>: Sendable {
-    let result = SessionMutex<Result<Value, SQLError>>(.failure(.trapped(afterRequestingCommit: false)))
-  }
-
   // MARK: - Reports
 
   var usage: [LimitUsage] { waiting.isStalled(at: Condition.now) ? workers.shareUsage : [] }
 
   private var failing: [(table: String, code: String)] {
-    progress.values.compactMap { progress in
-      progress.failure.flatMap { $0.isLasting ? (progress.name, $0.code) : nil }
+    // The partitions of a distributed table all have its name.
+    var seen: Set<[String]> = []
+    return progress.values.compactMap { progress -> (table: String, code: String)? in
+      guard let failure = progress.failure, failure.isLasting, seen.insert([progress.name, failure.code]).inserted
+      else { return nil }
+      return (progress.name, failure.code)
     }
   }
 
