@@ -45,7 +45,8 @@
 //
 // - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point, and
 //   `DirectTableService` the one for calls that need no transaction (Direct/). Tuples/ converts between JSON and stored rows.
-//   Computed/ has increments, inserts with generated keys and deletions of ranges.
+//   Computed/ has increments, inserts with generated keys and deletions of ranges. Partitions/ finds the leaves of a
+//   partitioned table, and merges their rows.
 // - Expiry/: finds and deletes expired rows. Like the row API, it writes rows by their stored keys.
 // - Access/: `AccessService` serves the calls of the HTTP API about roles and tokens.
 //

@@ -380,6 +380,36 @@ class ComputedWrites(Case):
         self.assertIn(("fs-replayed", "true"), [*first.initial_metadata(), *again.initial_metadata()])
 
 
+class Partitions(Case):
+    def test_a_partitioned_table_responds_like_a_plain_one(self):
+        for statement in (
+            "create table whole (k text primary key, int64 bigint, text text)",
+            "create table divided (k text primary key, int64 bigint, text text) partition by hash (k)",
+            "create table divided_0 partition of divided for values with (modulus 2, remainder 0)",
+            "create table divided_1 (text text, int64 bigint, k text not null)",
+            "alter table divided attach partition divided_1 for values with (modulus 2, remainder 1)",
+        ):
+            self.assertEqual(cluster.call("POST", "/v1/sql", {"statement": statement}).status, 200)
+
+        def responses(table):
+            rows = nodes[2].rows
+            rows.Batch(fs.BatchRequest(table=table, operations=[
+                fs.Operation(kind="PUT", key=key(name), row=row(int64=number, text=name)) for number, name in enumerate("abcdefgh")]))
+            for name in "abcd":
+                rows.Update(write(name, table, if_match=rows.Get(get(name, table)).etag, text="changed"))
+                yield rows.Increment(fs.IncrementRequest(table=table, key=key(name), by=row(int64=10))).row
+                yield rows.Get(get(name, table)).row
+            rows.Delete(fs.DeleteRequest(table=table, key=key("e")))
+            yield rows.Lookup(fs.LookupRequest(table=table, keys=[key(name) for name in "heb"], columns=["text", "k"])).SerializeToString(deterministic=True)
+            pages = list(rows.Scan(fs.ScanRequest(table=table, start=key("b"), descending=True, limit=3)))
+            pages += rows.Scan(fs.ScanRequest(table=table, cursor=pages[-1].cursor))
+            yield [found.columns["k"].text_value for page in pages for found in page.rows]
+
+        expected = list(responses("whole"))
+        self.assertEqual(expected[-1], list("hgfdcb"))
+        self.assertEqual(list(responses("divided")), expected)
+
+
 class Transactions(Case):
     """Transactions begin on n1. Calls through the other nodes are forwarded to it."""
 

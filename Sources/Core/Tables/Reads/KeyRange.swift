@@ -74,9 +74,7 @@ package struct KeyRange: Hashable, Sendable {
   {
     isDescending = requested ?? cursor?.range.isDescending ?? false
     guard let cursor else { return }
-    guard isDescending == cursor.range.isDescending else {
-      throw Rejection(.invalidArgument, "The cursor belongs to a scan in the opposite order.", table: table.name)
-    }
+    guard isDescending == cursor.range.isDescending else { throw ScanCursor.oppositeOrder(table.name) }
     narrow(from: cursor.range.lower)
     narrow(to: cursor.range.upper)
   }
@@ -235,7 +233,11 @@ package struct ScanCursor {
     return range
   }
 
-  private static func rejection(_ table: String) -> Rejection {
+  package static func oppositeOrder(_ table: String) -> Rejection {
+    Rejection(.invalidArgument, "The cursor belongs to a scan in the opposite order.", table: table)
+  }
+
+  package static func rejection(_ table: String) -> Rejection {
     Rejection(
       .invalidArgument,
       "The cursor did not come from a scan of table \(table), or the table has changed: restart the scan "

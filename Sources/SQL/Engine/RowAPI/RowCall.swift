@@ -166,6 +166,11 @@ final class RowCall {
     return table
   }
 
+  /// The table must be partitioned, and come from the current catalog. Throws 55000.
+  func routes(of table: RowTable) throws -> RowRoutes {
+    try RowRoutes(table, currentTransaction, statement, isInClientTransaction: request.transaction != nil)
+  }
+
   /// Throws `NoSQLTable` if the node can serve a call about these tables.
   func requireSQL(among names: [String]) throws {
     guard request.transaction == nil, request.scope.lease == nil, names.allSatisfy(mayPassToNode)

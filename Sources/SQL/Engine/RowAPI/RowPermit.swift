@@ -125,11 +125,13 @@ struct RowPermit {
     try restrictions?.require(privilege, at: positions(), of: table)
   }
 
-  /// Returns the violation if the policies for SELECT or for `event` hide a stored row.
-  func violation(by row: KeyedRow, of table: RowTable, for event: PolicyEvent, from source: LargeValueReader.Source)
-    throws -> SQLError?
-  {
-    try restrictions?.violation(by: row, of: table.descriptor, in: table.layout(), for: event, from: source)
+  /// Returns the violation if the policies for SELECT or for `event` hide a stored row. `partition` has the row if the table is partitioned.
+  func violation(
+    by row: KeyedRow, of table: RowTable, in partition: @autoclosure () -> RowPartition?, for event: PolicyEvent,
+    from source: LargeValueReader.Source
+  ) throws -> SQLError? {
+    try restrictions?.violation(
+      by: row, of: table.descriptor, in: partition()?.layout ?? table.layout(), for: event, from: source)
   }
 
   /// Throws 42501 unless the policies allow the new row of a change, which must have all its large values.

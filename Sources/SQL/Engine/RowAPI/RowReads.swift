@@ -25,8 +25,24 @@ struct RowReads {
     let columns: [Int]
     let format: ResponsePrinter.Format
     let target: Target
+    /// Set if the table is partitioned.
+    var routes: RowRoutes?
 
     var printer: ResponsePrinter { ResponsePrinter(table: table.facade, columns: columns, format: format) }
+
+    /// The layout of the table's own storage. The functions that take it ask `routes` for that of a row.
+    func layout() throws -> TableLayout { try routes?.root().layout ?? table.layout() }
+
+    /// Returns nil if no row can have these values in its primary key.
+    func stateKey(_ values: [Datum], _ layout: TableLayout) throws -> [UInt8]? {
+      try (routes?.partition(for: values).layout ?? layout).uniqueKey(values)
+    }
+
+    /// Returns those of the selected values that are outside a row.
+    func largeValues(of row: KeyedRow, _ layout: TableLayout) throws -> RowTable.LargeValues {
+      try routes?[row.key].largeValues(of: row.row, columns: columns)
+        ?? table.largeValues(of: row.row, in: layout, columns: columns)
+    }
   }
 
   private let call: RowCall
@@ -62,12 +78,13 @@ struct RowReads {
       return try body.withBytes { try LookupRequest($0).table }
     }
     return try call.transaction(.repeatableRead, at: snapshot) { transaction in
+      if call.request.transaction?.lock != nil { try lockRewrittenTables(among: names, call) }
       let reader = RowReads(call: call, permit: try .forReading(call))
       if let snapshot { try OldSnapshotGate(call.access, transaction).check(snapshot, of: names.compactMap(call.find)) }
       if !reader.permit.isRestricted, !operation.scansIndex, reads.allSatisfy(reader.isEncodedForStorage) {
         try call.requireSQL(among: names)
       }
-      let queries = try reads.map(reader.query)
+      let queries = try reads.map(reader.routedQuery)
       var reply =
         if case .lookups = operation { try reader.combined(queries, of: reads) } else {
           try reader.read(queries[0], after: 0)
@@ -83,6 +100,12 @@ struct RowReads {
     }
   }
 
+  /// Makes the exchange of an online rewrite wait for a transaction that locks rows. Those locks do not apply to the new storage.
+  private static func lockRewrittenTables(among names: [String], _ call: RowCall) throws {
+    let tables: [OID] = names.compactMap { call.find($0).flatMap { $0.rewrite == nil ? nil : $0.oid } }
+    if !tables.isEmpty { try call.currentTransaction.lockDescriptors(tables.sorted(), .keyShare) }
+  }
+
   /// Serves a read of one row from its latest version, which needs neither a snapshot nor a transaction of the node. The
   /// catalog is confirmed together with the row.
   ///
@@ -91,13 +114,15 @@ struct RowReads {
     guard call.request.transaction == nil, read.readsOneRow else { return nil }
     return try call.withCachedCatalog { transaction in
       guard let reader = RowPermit.ifUnaudited(call).map({ RowReads(call: call, permit: $0) }),
-        let query = try? reader.query(read), !query.table.descriptor.isImplicit,
-        case .row(let values) = query.target, let layout = try? query.table.layout(), let key = layout.uniqueKey(values)
+        let query = try? reader.routedQuery(read), !query.table.descriptor.isImplicit,
+        case .row(let values) = query.target, let layout = try? query.layout(),
+        let key = try? query.stateKey(values, layout)
       else { return nil }
       do {
         guard let (row, etag) = try transaction.committedRow(key) else { throw Self.rowNotFound }
-        guard try query.table.largeValues(of: row, in: layout, columns: query.columns).isEmpty else { return nil }
-        return try reader.reply(with: KeyedRow(key: key, row: row), etag: etag, to: query, layout)
+        let found = KeyedRow(key: key, row: row)
+        guard try query.largeValues(of: found, layout).isEmpty else { return nil }
+        return try reader.reply(with: found, etag: etag, to: query, layout)
       } catch let error where error.allowsRetry {
         call.noteRetry(after: error)
         return nil
@@ -108,7 +133,7 @@ struct RowReads {
   static let rowNotFound = Rejection(.rowNotFound, "There is no row with this key.")
 
   private func reply(with row: KeyedRow, etag: Timestamp?, to query: Query, _ layout: TableLayout) throws -> Reply {
-    let needed = min(try size(of: row.row, in: query, layout), Self.pageBytes)
+    let needed = min(try size(of: row, in: query, layout), Self.pageBytes)
     guard needed <= bytesMax else { return Reply(responseBytesNeeded: needed) }
     var reply = Reply(outcome: .result, etag: etag)
     try append(row, in: query, layout, to: &reply.body)
@@ -116,14 +141,17 @@ struct RowReads {
   }
 
   /// Returns the stored size of a row together with the large values that a query selects.
-  private func size(of row: [UInt8], in query: Query, _ layout: TableLayout) throws -> Int {
-    try query.table.largeValues(of: row, in: layout, columns: query.columns).reduce(row.count) {
-      $0 + $1.pointer.byteCount
-    }
+  private func size(of row: KeyedRow, in query: Query, _ layout: TableLayout) throws -> Int {
+    try query.largeValues(of: row, layout).reduce(row.row.count) { $0 + $1.pointer.byteCount }
   }
 
   private func append(_ row: KeyedRow, in query: Query, _ layout: TableLayout, to body: inout [UInt8]) throws {
-    try query.table.append(row, in: layout, columns: query.columns, as: query.format, from: source, to: &body)
+    if let routes = query.routes {
+      try routes[row.key].append(
+        row, of: query.table, columns: query.columns, as: query.format, from: source, to: &body)
+    } else {
+      try query.table.append(row, in: layout, columns: query.columns, as: query.format, from: source, to: &body)
+    }
     // A message to another node has a limit, and so has one that the lane converts for gRPC.
     guard body.count > TableLimits.pageBytesMax, query.format == .typed || call.request.client == nil else { return }
     throw Rejection(
@@ -148,6 +176,12 @@ struct RowReads {
   private func isEncodedForStorage(_ read: Operation) -> Bool {
     guard case .read(let typed) = read else { return true }
     return call.find(typed.table.name)?.typedStorage?.layoutHash == typed.table.layoutHash
+  }
+
+  private func routedQuery(_ read: Operation) throws -> Query {
+    var query = try query(read)
+    if query.table.isPartitioned { query.routes = try call.routes(of: query.table) }
+    return query
   }
 
   private func query(_ read: Operation) throws -> Query {
@@ -211,23 +245,25 @@ struct RowReads {
   private func read(_ query: Query, after earlier: Int) throws -> Reply {
     // The existence of a row and the cursor of a page reveal keys.
     try permit.require(.select, at: query.columns + query.table.keyPositions, of: query.table.descriptor)
-    let layout = try query.table.layout()
+    let layout = try query.layout()
     var reply = Reply(outcome: .result)
     func append(_ row: KeyedRow, to body: inout [UInt8]) throws {
       try self.append(row, in: query, layout, to: &body)
     }
     switch query.target {
-    case .page(let scan, let range): return try page(scan, in: range, of: query, layout, append)
+    case .page(let scan, let range): return try page(scan, in: range, of: query, layout)
     case .row(let values):
-      guard let key = layout.uniqueKey(values), let state = try states([key], of: query.table)[0], let row = state.row
+      guard let key = try query.stateKey(values, layout), let state = try states([key], of: query)[0],
+        let row = state.row
       else {
         throw Self.rowNotFound
       }
       return try self.reply(with: KeyedRow(key: key, row: row), etag: state.etag, to: query, layout)
     case .rows(let list):
       query.printer.openList(&reply.body)
-      for (number, part) in list.map(layout.uniqueKey).chunks(ofCount: Batch.sizeMax).enumerated() {
-        var found = try states(part.compactMap(\.self), of: query.table)[...]
+      for (number, part) in try list.map({ try query.stateKey($0, layout) }).chunks(ofCount: Batch.sizeMax).enumerated()
+      {
+        var found = try states(part.compactMap(\.self), of: query)[...]
         for (position, key) in part.enumerated() {
           if number > 0 || position > 0 { query.printer.separate(&reply.body) }
           if let key, let row = found.removeFirst()?.row {
@@ -247,31 +283,32 @@ struct RowReads {
   }
 
   /// Returns nil for a row that a policy hides. Such a row is not locked.
-  private func states(_ keys: [[UInt8]], of table: RowTable) throws -> [RowState?] {
+  private func states(_ keys: [[UInt8]], of query: Query) throws -> [RowState?] {
     let read = call.request.transaction?.lock.map(SessionRead.locked) ?? .snapshot
     guard permit.isRestricted else { return try transaction.storage.inspect(keys, read) }
-    var states = try visibleStates(keys, of: table, .snapshot, from: .snapshot)
+    var states = try visibleStates(keys, of: query, .snapshot, from: .snapshot)
     guard call.request.transaction?.lock != nil else { return states }
     let positions: [Int] = keys.indices.filter { states[$0] != nil }
-    let locked = try visibleStates(positions.map { keys[$0] }, of: table, read, from: .lockedRow)
+    let locked = try visibleStates(positions.map { keys[$0] }, of: query, read, from: .lockedRow)
     for (position, state) in zip(positions, locked) { states[position] = state }
     return states
   }
 
   private func visibleStates(
-    _ keys: [[UInt8]], of table: RowTable, _ read: SessionRead, from source: LargeValueReader.Source
+    _ keys: [[UInt8]], of query: Query, _ read: SessionRead, from source: LargeValueReader.Source
   ) throws -> [RowState?] {
     let event: PolicyEvent = call.request.transaction?.lock == nil ? .select : .update
     return try zip(keys, transaction.storage.inspect(keys, read)).map { (key: [UInt8], state: RowState) -> RowState? in
       guard let row = state.row else { return state }
-      let violation = try permit.violation(by: KeyedRow(key: key, row: row), of: table, for: event, from: source)
+      let violation = try permit.violation(
+        by: KeyedRow(key: key, row: row), of: query.table, in: query.routes?[key], for: event, from: source)
       return violation == nil ? state : nil
     }
   }
 
   /// Returns a page of a table's or an index's entries without those of hidden rows. The rest starts after a visible row, so neither
   /// the cursor nor the size of the page depends on a hidden one.
-  private func visiblePage(_ range: KeyRange, limit: Int, of table: RowTable, isIndex: Bool) throws -> (
+  private func visiblePage(_ range: KeyRange, limit: Int, of query: Query, isIndex: Bool) throws -> (
     [KeyedRow], KeyRange?
   ) {
     var visible: [KeyedRow] = []
@@ -280,8 +317,8 @@ struct RowReads {
     while let part = next, !part.isEmpty {
       let (entries, rest) = try transaction.storage.execute([.scan(part, limit: Self.testedRows, .ifSerializable)])[0]
         .page
-      let keys: [[UInt8]] = try entries.map { isIndex ? try table.layout().rowKey(in: $0.row) : $0.key }
-      for (entry, state) in zip(entries, try visibleStates(keys, of: table, .snapshot, from: .snapshot))
+      let keys: [[UInt8]] = try entries.map { isIndex ? try query.table.layout().rowKey(in: $0.row) : $0.key }
+      for (entry, state) in zip(entries, try visibleStates(keys, of: query, .snapshot, from: .snapshot))
       where state?.row != nil {
         visible.append(entry)
         bytes += entry.row.count
@@ -294,59 +331,124 @@ struct RowReads {
     return (visible, nil)
   }
 
-  private func page(
-    _ scan: ScanQuery, in known: KeyRange?, of query: Query, _ primary: TableLayout,
-    _ append: (KeyedRow, inout [UInt8]) throws -> Void
-  ) throws -> Reply {
+  private func page(_ scan: ScanQuery, in known: KeyRange?, of query: Query, _ primary: TableLayout) throws -> Reply {
     let table = query.table
-    let index = try scan.index.flatMap { try secondaryIndex($0, of: table.descriptor) }
-    let layout = try transaction.layout(of: table.descriptor, index: index)
-    let types = try index.map {
-      try call.statement.definitionPrinter.keys(
-        of: $0, in: table.descriptor, isPretty: false
-      ).map(\.type)
+    let (index, types) = try Self.order(of: scan, in: table, call)
+    if let routes = query.routes {
+      let leaves = try PartitionScan(scan, index: index, types: types, routes, call.statement)
+      return try page(leaves, limit: limit(of: scan, using: index, table), of: query, primary)
     }
-    let range = try known ?? Self.range(scan, types: types ?? table.keyTypes, table, layout)
-    let limit = try scan.withParameters { try ReadWriter.limit($0.limit, table.facade) }
+    let layout = try transaction.layout(of: table.descriptor, index: index)
+    let range = try known ?? Self.range(scan, types: types, table, layout)
+    let limit = try limit(of: scan, using: index, table)
     var entries: [KeyedRow] = []
     var rest: KeyRange?
-    try permit.require(
-      .select, at: (index?.usedColumns ?? []).map(table.descriptor.position(ofColumn:)), of: table.descriptor)
     if permit.isRestricted {
-      (entries, rest) = try visiblePage(range, limit: limit, of: table, isIndex: index != nil)
+      (entries, rest) = try visiblePage(range, limit: limit, of: query, isIndex: index != nil)
     } else if !range.isEmpty {
       (entries, rest) = try transaction.storage.execute([.scan(range, limit: limit, .ifSerializable)])[0].page
     }
     call.node.charge(work: 4 * entries.count)
     let keys = try entries.map { index == nil ? $0.key : try primary.rowKey(in: $0.row) }
-    var reply = Reply(outcome: .result)
-    var rows = ArraySlice<[UInt8]?>()
-    var count = 0
-    if index == nil, call.request.transaction?.lock == nil { rows = entries.map(\.row)[...] }
-    query.printer.openList(&reply.body)
-    for position in keys.indices {
-      guard count == 0 || reply.body.count < min(bytesMax, Self.pageBytes) else {
-        rest = range.rest(after: range.through(entries[position - 1].key))
-        break
-      }
-      if rows.isEmpty { rows = try states(Array(keys[position...].prefix(256)), of: table).map { $0?.row }[...] }
-      guard let row = rows.removeFirst() else { continue }
-      if count > 0, primary.hasPointers(row), try size(of: row, in: query, primary) > Self.pageBytes {
-        rest = range.rest(after: range.through(entries[position - 1].key))
-        break
-      }
-      if count > 0 { query.printer.separate(&reply.body) }
-      try append(KeyedRow(key: keys[position], row: row), &reply.body)
-      count += 1
+    return try page(with: keys, rows: index == nil ? entries.map(\.row) : [], of: query, primary) { count in
+      if count < keys.count { rest = range.rest(after: range.through(entries[count - 1].key)) }
+      guard let rest else { return nil }
+      guard table.isBeingRewritten, table.typed == nil else { return ScanCursor(rest).encoded(layout.stored) }
+      return PortableCursor(range: SuffixRange(rest, in: layout)).encoded(
+        signature: PortableCursor.signature(of: layout, types: types))
     }
-    let cursor = rest.map { ScanCursor($0).encoded(layout.stored) }
+  }
+
+  /// Like the other `page`, for a partitioned table. As in `visiblePage`, the result does not depend on hidden rows.
+  private func page(_ scan: PartitionScan, limit: Int, of query: Query, _ primary: TableLayout) throws -> Reply {
+    let merge = PartitionMerge(scan, rows: permit.isRestricted ? Self.testedRows : limit, call)
+    var entries: [PartitionMerge.Entry] = []
+    var visible = ArraySlice<PartitionMerge.Entry>()
+    func next() throws -> PartitionMerge.Entry? {
+      guard permit.isRestricted else { return try merge.next() }
+      while visible.isEmpty {
+        var part: [PartitionMerge.Entry] = []
+        var partBytes = 0
+        while part.count < Self.testedRows, partBytes < Self.pageBytes, let entry = try merge.next() {
+          part.append(entry)
+          partBytes += entry.stored.count
+        }
+        guard !part.isEmpty else { return nil }
+        let states = try visibleStates(part.map { $0.rowKey }, of: query, .snapshot, from: .snapshot)
+        visible = zip(part, states).filter { $0.1?.row != nil }.map { $0.0 }[...]
+      }
+      return visible.removeFirst()
+    }
+    var bytes = 0
+    var isFull = false
+    while !isFull, let entry = try next() {
+      entries.append(entry)
+      bytes += entry.stored.count
+      isFull = entries.count == limit || bytes >= Self.pageBytes
+    }
+    let hasRest = isFull && (permit.isRestricted || merge.mayHaveMore)
+    let rows: [[UInt8]?] = scan.index == nil ? entries.map { $0.stored } : []
+    return try page(with: entries.map { $0.rowKey }, rows: rows, of: query, primary) { count in
+      hasRest || count < entries.count ? scan.cursor(after: entries.prefix(count)) : nil
+    }
+  }
+
+  /// Also checks that the user may read the columns of the index.
+  private func limit(of scan: ScanQuery, using index: IndexDescriptor?, _ table: RowTable) throws -> Int {
+    let limit = try scan.withParameters { try ReadWriter.limit($0.limit, table.facade) }
+    try permit.require(
+      .select, at: (index?.usedColumns ?? []).map(table.descriptor.position(ofColumn:)), of: table.descriptor)
+    return limit
+  }
+
+  /// Prints the rows with these keys, as far as they fit into a page.
+  ///
+  /// - Parameter known: The rows at the snapshot, or empty if they have not been read.
+  /// - Parameter cursorAfter: Gets the number of keys that the page covers, which is at least one if there are any.
+  private func page(
+    with keys: [[UInt8]], rows known: [[UInt8]?], of query: Query, _ primary: TableLayout,
+    cursorAfter: (Int) -> [UInt8]?
+  ) throws -> Reply {
+    var reply = Reply(outcome: .result)
+    var rows = call.request.transaction?.lock == nil ? known[...] : []
+    var count = 0
+    var covered = 0
+    query.printer.openList(&reply.body)
+    for key in keys {
+      guard count == 0 || reply.body.count < min(bytesMax, Self.pageBytes) else { break }
+      if rows.isEmpty { rows = try states(Array(keys[covered...].prefix(256)), of: query).map { $0?.row }[...] }
+      if let stored = rows.removeFirst() {
+        let row = KeyedRow(key: key, row: stored)
+        if count > 0, (query.routes?[key].layout ?? primary).hasPointers(stored),
+          try size(of: row, in: query, primary) > Self.pageBytes
+        {
+          break
+        }
+        if count > 0 { query.printer.separate(&reply.body) }
+        try append(row, in: query, primary, to: &reply.body)
+        count += 1
+      }
+      covered += 1
+    }
+    let cursor = cursorAfter(covered)
     query.printer.closeList(cursor: cursor, &reply.body)
     if query.format != .json { reply.cursor = cursor }
     return reply
   }
 
+  /// Returns the secondary index of a scan, if it has one, and the types of the columns by which it is ordered.
+  static func order(of scan: ScanQuery, in table: RowTable, _ call: RowCall) throws -> (
+    index: IndexDescriptor?, types: [SQLType]
+  ) {
+    guard let index = try scan.index.flatMap({ try secondaryIndex($0, of: table.descriptor) }) else {
+      return (nil, table.keyTypes)
+    }
+    let keys = try call.statement.definitionPrinter.keys(of: index, in: table.descriptor, isPretty: false)
+    return (index, keys.map(\.type))
+  }
+
   /// Returns nil for the primary key.
-  private func secondaryIndex(_ name: String, of table: TableDescriptor) throws -> IndexDescriptor? {
+  private static func secondaryIndex(_ name: String, of table: TableDescriptor) throws -> IndexDescriptor? {
     let usable = table.allIndexes.filter { $0.method == .btree && $0.isValid }
     guard let index = usable.first(where: { $0.name == name }) else {
       throw Rejection(
@@ -356,15 +458,23 @@ struct RowReads {
     return index.storage == nil ? nil : index
   }
 
+  /// Returns a bound of a scan as a path.
+  static func path(of bound: [UInt8], in scan: ScanQuery, keyCount: Int, _ table: RowTable) throws -> [UInt8] {
+    try scan.hasTextBounds
+      ? bound.withBytes { try KeyRange.pathKey(textBound: $0, of: table.facade, keyCount: keyCount) } : bound
+  }
+
+  /// Whether the last value of a prefix with this many also matches the values that start with it. A hashed value must be complete.
+  static func isOpenEnded(prefixOf count: Int, types: [SQLType], _ layout: TableLayout) -> Bool {
+    [.text, .varchar, .bytea].contains(types[count - 1]) && (count > 1 || !layout.hasBuckets)
+  }
+
   static func range(_ scan: ScanQuery, types: [SQLType], _ table: RowTable, _ layout: TableLayout) throws -> KeyRange {
     if let typed = table.typed, layout.index?.storage == nil {
       return try scan.withParameters { try KeyRange(typed.facade(of: layout.stored), $0) }
     }
     func values(_ bound: [UInt8]) throws -> [Datum] {
-      let path =
-        try scan.hasTextBounds
-        ? bound.withBytes { try KeyRange.pathKey(textBound: $0, of: table.facade, keyCount: types.count) } : bound
-      return try table.values(path: path, as: types)
+      try table.values(path: path(of: bound, in: scan, keyCount: types.count, table), as: types)
     }
     func key(_ values: [Datum]) throws -> [UInt8] {
       guard let key = layout.keyPrefix(values) else {
@@ -383,8 +493,7 @@ struct RowReads {
       let exact = try key(prefix)
       let leading = try key(prefix.dropLast())
       var bounds = (exact, prefixEnd(exact))
-      // A hashed value must be complete.
-      if [.text, .varchar, .bytea].contains(types[prefix.count - 1]), prefix.count > 1 || !layout.hasBuckets {
+      if isOpenEnded(prefixOf: prefix.count, types: types, layout) {
         guard layout.index?.columns[prefix.count - 1].collator == nil else {
           throw SQLError.unsupported("a prefix of a column that has a linguistic collation", hint: "Use start and end.")
         }
@@ -397,7 +506,12 @@ struct RowReads {
       range.narrow(to: bounds.1)
     }
     try scan.withParameters { parameters in
-      let cursor = try parameters.cursor.map { try ScanCursor($0, layout.stored, name: table.descriptor.name) }
+      let cursor = try parameters.cursor.map { text -> ScanCursor in
+        let name = table.descriptor.name
+        guard PortableCursor.isOne(text) else { return try ScanCursor(text, layout.stored, name: name) }
+        let signature = PortableCursor.signature(of: layout, types: types)
+        return ScanCursor(try PortableCursor.decoding(text, signature: signature, of: name).range.keys(in: layout))
+      }
       try range.resume(at: cursor, isDescending: KeyRange.isDescending(parameters.order, table.facade), table.facade)
     }
     return range
@@ -405,7 +519,7 @@ struct RowReads {
 }
 
 extension ScanQuery {
-  fileprivate init(_ typed: TypedRead.Scan, table: String) {
+  init(_ typed: TypedRead.Scan, table: String) {
     self.init(table: table)
     start = typed.start
     end = typed.end

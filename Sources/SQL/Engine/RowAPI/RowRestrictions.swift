@@ -51,7 +51,7 @@ final class RowRestrictions {
     if try access.unmet([requirement]) != nil { try access.authorize([requirement]) }
   }
 
-  /// Returns the violation if the policies for SELECT or for `event` hide a stored row.
+  /// Returns the violation if the policies for SELECT or for `event` hide a stored row. `layout` can be that of a leaf of the table.
   func violation(
     by row: KeyedRow, of table: TableDescriptor, in layout: TableLayout, for event: PolicyEvent,
     from source: LargeValueReader.Source
@@ -59,6 +59,11 @@ final class RowRestrictions {
     guard let test = try test(.existing, for: [event, .select], of: table) else { return nil }
     let reader = LargeValueReader()
     defer { reader.release() }
+    guard layout.table.oid == table.oid else {
+      let values = try reader.decode(
+        key: row.key, row: row.row, positions: test.decoder.positions, of: table, in: layout, from: source, statement)
+      return try run(test, values)
+    }
     return try run(
       test, reader.decode(key: row.key, row: row.row, with: test.decoder, in: layout, from: source, statement))
   }

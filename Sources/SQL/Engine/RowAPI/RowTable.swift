@@ -32,6 +32,12 @@ final class RowTable {
   let allPositions: [Int]
   let keyPositions: [Int]
   let keyTypes: [SQLType]
+  /// If set, the table has no `layout`, and `RowRoutes` finds its rows.
+  let isPartitioned: Bool
+  /// Whether an online rewrite is about to give the rows other storage.
+  let isBeingRewritten: Bool
+  /// Set for a partitioned table that a session keeps from call to call.
+  var partitionCache: RowPartitionCache?
   /// Nil until `DirectTableService` has found that the table qualifies.
   var directTarget: DirectTarget?
   /// Only for key-value storage.
@@ -51,6 +57,8 @@ final class RowTable {
     self.statement = statement
     self.facade = facade
     self.typed = typed
+    isPartitioned = descriptor.isPartitioned
+    isBeingRewritten = descriptor.rewrite != nil
     allPositions = Array(descriptor.columns.indices)
     keyPositions = facade.keyColumns
     keyTypes = facade.keyColumns.map { descriptor.columns[$0].type }
@@ -422,7 +430,7 @@ extension SQLType {
 }
 
 extension TableDescriptor {
-  /// Throws 0A000 for a partitioned table, because the row API and feeds address stored tables.
+  /// Throws 0A000 for a partitioned table, where a caller needs one stored table.
   func checkHasOwnRows() throws {
     guard isPartitioned else { return }
     throw SQLError(

@@ -15,6 +15,7 @@ final class RowTables {
     let isSelfContained: Bool
     private let privileges = UserCache<Privileges>()
     fileprivate private(set) var table: RowTable?
+    fileprivate var partitionCache: RowPartitionCache?
 
     /// The work of describing one column of a table (`WorkCounter`).
     private static let columnWork = 128
@@ -29,6 +30,7 @@ final class RowTables {
       if let table { return table }
       statements.current.charge(work: Self.columnWork * descriptor.columns.count)
       let described = try RowTable(descriptor, statements.current)
+      described.partitionCache = partitionCache
       table = described
       return described
     }
@@ -62,6 +64,8 @@ final class RowTables {
   private var last: (key: Key, entry: Entry)?
   /// The columns of all entries, to which their memory is about proportional.
   private var columnCount = 0
+  /// Shared by the partitioned tables among the entries.
+  private var partitionCache: RowPartitionCache?
 
   private static let columnsMax = 2_048
 
@@ -88,6 +92,10 @@ final class RowTables {
 
   private func add(_ entry: Entry, as key: Key) -> Entry {
     if columnCount > Self.columnsMax { removeAll() }
+    if entry.descriptor.isPartitioned {
+      partitionCache = partitionCache ?? RowPartitionCache()
+      entry.partitionCache = partitionCache
+    }
     entries[key] = entry
     columnCount += 1 + entry.descriptor.columns.count
     return entry
@@ -103,6 +111,7 @@ final class RowTables {
   func removeAll() {
     entries = [:]
     last = nil
+    partitionCache = nil
     columnCount = 0
   }
 }

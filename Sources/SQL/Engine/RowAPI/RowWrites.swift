@@ -41,11 +41,12 @@ struct RowWrites {
     items = try WriteItem.items(of: operation)
   }
 
-  /// Deletes rows by their state keys. The table's descriptor must be locked.
-  static func delete(_ keys: [[UInt8]], from table: RowTable, _ permit: RowPermit, _ call: RowCall) throws {
+  /// Deletes rows of one table. Its descriptor must be locked, and so must those of their partitions.
+  static func delete(_ rows: [RowLocation], from table: RowTable, _ permit: RowPermit, _ call: RowCall) throws {
     let writes = try RowWrites(call, .delete(RowPath(table: table.descriptor.name, key: []), .none))
     let writer = try table.writer()
-    var rest = keys.map { Step(kind: .delete, condition: .none, table: table, key: $0, assignments: []) }[...]
+    let steps = rows.map { Step(kind: .delete, condition: .none, table: table, key: $0.key, partition: $0.partition) }
+    var rest = steps[...]
     while !rest.isEmpty {
       let run = firstRun(of: rest)
       rest = rest.dropFirst(run.count)
@@ -62,15 +63,18 @@ struct RowWrites {
       return reply(
         try call.transaction(readsOnlyLockedRows: true) { transaction in
           let (steps, permit) = try lockTables(transaction) { first in
-            write = try key.map { key in
-              let anchor = first.key.isEmpty ? try first.table.anchor(for: key) : first.key
-              return IdempotentWrite(key: key, anchor: anchor, fingerprint: fingerprint)
-            }
+            guard let key else { return }
+            write = IdempotentWrite(key: key, anchor: try first.anchor(for: key, call), fingerprint: fingerprint)
           }
           if write != nil { write?.equivalent = equivalentWrite(steps) }
           if let write {
             let inherited = InheritedRecords(transaction)
             if let earlier = try inherited.result(for: write.key, row: write.anchor, of: steps[0].table.descriptor) {
+              return earlier
+            }
+            if let leaf = steps[0].anchorPartition, leaf.isLeaf,
+              let earlier = try inherited.result(for: write.key, row: write.anchor, of: leaf.descriptor)
+            {
               return earlier
             }
             try transaction.storage.addDeferred(.setAnchor(write.anchor))
@@ -132,29 +136,47 @@ struct RowWrites {
   // MARK: - Parsing
 
   /// Locks the definitions of the tables, and parses the operations with them. `noteFirst` gets the first one.
-  private func lockTables(_ transaction: SQLTransaction, noteFirst: (Step) throws -> Void) throws -> ([Step], RowPermit)
-  {
+  private func lockTables(_ transaction: SQLTransaction, noteFirst: (inout Step) throws -> Void) throws -> (
+    [Step], RowPermit
+  ) {
     let names = items.count == 1 ? [items[0].table] : Set(items.map(\.table)).sorted()
-    let authorized = transaction.stored
+    var authorized = transaction.stored
     var permit = try RowPermit.forWriting(call)
     if !operation.isComputedWrite, !permit.isRestricted { try call.requireSQL(among: names) }
     try call.currentTransaction.checkWritable("a write")
     // Locking may load a newer catalog, in which the names are those of other tables.
-    var locked: StoredCatalog?
-    while locked !== transaction.stored {
-      locked = transaction.stored
-      try transaction.lockDescriptors(names.compactMap { call.find($0).flatMap { $0.isImplicit ? nil : $0.oid } })
-    }
-    if transaction.stored !== authorized { permit = try .forWriting(call) }
-    let steps = try items.enumerated().map { position, item in
-      try attributing(to: position) {
-        let step = try Step(item, call)
-        if permit.isRestricted { try step.requireColumns(permit) }
-        if position == 0 { try noteFirst(step) }
-        return step
+    while true {
+      let locked = transaction.stored
+      // The keys decide what is locked of a partitioned table.
+      var hasPartitions = false
+      try transaction.lockDescriptors(
+        names.compactMap { name in
+          guard let table = call.find(name), !table.isImplicit else { return nil }
+          if table.isPartitioned { hasPartitions = true }
+          return table.isPartitioned ? nil : table.oid
+        })
+      guard transaction.stored === locked else { continue }
+      if locked !== authorized {
+        permit = try .forWriting(call)
+        authorized = locked
       }
+      var steps = try items.enumerated().map { position, item in
+        try attributing(to: position) {
+          var step = try Step(item, call)
+          if permit.isRestricted { try step.requireColumns(permit) }
+          if position == 0 { try noteFirst(&step) }
+          return step
+        }
+      }
+      if try !hasPartitions || lockPartitions(of: &steps) { return (steps, permit) }
     }
-    return (steps, permit)
+  }
+
+  /// Returns false if the catalog has changed.
+  @inline(never) private func lockPartitions(of steps: inout [Step]) throws -> Bool {
+    var locker = PartitionLocker(call)
+    var current: Int?
+    return try attributing(to: current, orTable: items[0].table) { try locker.prepare(&steps) { current = $0 } }
   }
 
   private func attributing<Result>(
@@ -173,7 +195,7 @@ struct RowWrites {
 
   /// Returns `batch`, `returned` for a computed write, or `batchFailed`.
   private func apply(
-    _ steps: [Step], _ permit: RowPermit, noteInserted: (RowTable, _ key: [UInt8]) -> Void = { _, _ in }
+    _ steps: [Step], _ permit: RowPermit, noteInserted: (RowLocation) -> Void = { _ in }
   ) throws
     -> CommandResult
   {
@@ -194,14 +216,12 @@ struct RowWrites {
           case .deletion(let deletion)?:
             results.add(.checked(nil), returning: try deletion.run(call, permit, table, writer))
           case .insertion?:
-            let rows = try RowInsertions(call: call, permit: permit, table: table, writer: writer).insert(
-              run.map { $0.assignments }
-            ) {
+            let rows = try RowInsertions(call: call, permit: permit, table: table, writer: writer).insert(run) {
               current = $0.map { first + $0 }
             }
-            for row in rows {
+            for (step, row) in zip(run, rows) {
               results.add(.created(.zero), returning: row.json)
-              noteInserted(table, row.key)
+              noteInserted(RowLocation(table: table, partition: step.partition, key: row.key))
             }
           case .increment?, nil: try apply(run, with: writer, permit, adding: &results) { current = $0 }
           }
@@ -233,12 +253,14 @@ struct RowWrites {
     }
     let written = steps.filter { $0.kind == .put || $0.kind == .patch }
     let attacher = try attributed { try LeaseAttacher(lease, call) }
-    var checked: Set<OID> = []
-    for step in written where checked.insert(step.table.descriptor.oid).inserted {
-      try attacher.check(step.table.descriptor)
+    var checked: Set<[OID?]> = []
+    for step in written where checked.insert([step.table.descriptor.oid, step.partition?.descriptor.oid]).inserted {
+      try attacher.check(step.table.descriptor, in: step.partition?.descriptor)
     }
-    var rows = written.filter { !$0.isInsertion }.map { (table: $0.table, key: $0.key) }
-    let result = try apply(steps, permit) { rows.append(($0, $1)) }
+    var rows = written.filter { !$0.isInsertion }.map {
+      RowLocation(table: $0.table, partition: $0.partition, key: $0.key)
+    }
+    let result = try apply(steps, permit) { rows.append($0) }
     if result.needsCommit { try attributed { try attacher.attach(rows) } }
     return result
   }
@@ -250,7 +272,7 @@ struct RowWrites {
     let table = first.table.descriptor.oid
     var keys: Set<[UInt8]> = []
     let run = steps.prefix(Batch.sizeMax).prefix { step in
-      step.table.descriptor.oid == table
+      step.table.descriptor.oid == table && step.partition?.descriptor.triggers.isEmpty != false
         && (first.isInsertion ? step.isInsertion : !step.key.isEmpty && keys.insert(step.key).inserted)
     }
     return run.isEmpty ? steps.prefix(1) : run
@@ -270,13 +292,16 @@ struct RowWrites {
     let states = needsVersions ? try call.currentTransaction.storage.inspect(keys, .latest) : []
     var changes = [TableWriter.Change]()
     changes.reserveCapacity(steps.count)
+    var leaves: [RowTableWriter] = []
     for (position, var step) in zip(steps.indices, steps) {
       progress(position)
       call.node.charge(work: Self.columnWork * step.table.allPositions.count)
       let stored = writes[step.key]
+      // The old row and the change have the columns of this writer.
+      let target = try table.target(step.partition)
       let old = try stored.map { row in
         if row.count > SQLLimits.smallValueBytes { call.node.noteValue(bytes: row.count) }
-        return try table.writer.primary.decodeInline(key: step.key, row: row)
+        return try target.writer.primary.decodeInline(key: step.key, row: row)
       }
       if permit.isRestricted, let stored, let hidden = try outcome(of: step, ifHidden: stored, permit) {
         results.outcomes.append(hidden)
@@ -287,48 +312,58 @@ struct RowWrites {
       let outcome = Self.outcome(of: step.kind, step.condition, exists: old != nil, etag: etag)
       results.outcomes.append(outcome)
       guard outcome.isSuccess else { return }
-      if let increment = step.increment { step.assignments = try assignments(of: increment, step.table, stored, old) }
+      if let increment = step.increment {
+        step.assignments = try assignments(of: increment, step, stored, old.map(target.named))
+      }
       var new: [Datum]?
       switch step.kind {
       case .check: continue
       case .delete: break
       case .put:
-        new = try table.row(with: step.table.typed?.addingStoredDefaults(to: step.assignments) ?? step.assignments)
+        try step.partition?.checkIsLeaf()
+        new = target.arranged(
+          try table.row(with: step.table.typed?.addingStoredDefaults(to: step.assignments) ?? step.assignments))
       case .patch:
         new = old
-        for (column, value) in step.assignments { new?[column] = value }
+        for (column, value) in target.arranged(step.assignments) { new?[column] = value }
       }
       var change = TableWriter.Change(old: old.map { (step.key, $0) }, new: new)
       change.largeValues = try stored.flatMap {
-        try ReplacedValues.of($0, in: table.writer.primary, unchanged: step.unassignedPositions)
+        try ReplacedValues.of($0, in: target.writer.primary, unchanged: step.unassignedPositions)
       }
-      if let interceptor = table.interceptor {
+      if let interceptor = target.interceptor {
         if step.kind == .patch { try requireGeneratedColumns(of: step) }
         change = try interceptor.intercept(
-          table.withLargeValues(change), key: step.key, stored: stored, given: step.assignments,
+          target.withLargeValues(change), key: step.key, stored: stored, given: target.arranged(step.assignments),
           isPatch: step.kind == .patch)
       }
       try permit.check(
-        table.withLargeValues(change), isInsertion: old == nil, of: step.table.descriptor)
+        TableWriter.Change(new: target.withLargeValues(change).new.map(target.named)), isInsertion: old == nil,
+        of: step.table.descriptor)
       if let increment = step.increment, let row = change.new {
-        results.values[position] = try step.table.json(of: row, columns: increment.positions)
+        results.values[position] = try step.table.json(of: target.named(row), columns: increment.positions)
       }
-      changes.append(try table.writer.prepare(change, checking: table.checker, table.largeValues))
+      changes.append(try target.writer.prepare(change, checking: target.checker, target.largeValues))
+      if step.partition != nil { leaves.append(target) }
     }
     // A check has no change.
     let positions = changes.count == steps.count ? nil : steps.indices.filter { steps[$0].kind != .check }
-    try table.writer.apply(changes) { progress($0.map { positions?[$0] ?? steps.startIndex + $0 }) }
+    try table.apply(changes, by: leaves) { progress($0.map { positions?[$0] ?? steps.startIndex + $0 }) }
     progress(nil)
     try table.context.flushWrites()
-    try table.interceptor?.record(changes)
+    try table.record(changes, by: leaves)
     try table.context.finishWrites()
   }
 
-  /// `old` is the decoded form of `stored`, which lacks the values that are outside the row.
-  private func assignments(of increment: Increment, _ table: RowTable, _ stored: [UInt8]?, _ old: [Datum]?) throws
+  /// `old` is the decoded form of `stored` with the columns of the named table. It lacks the values that are outside the row.
+  private func assignments(of increment: Increment, _ step: Step, _ stored: [UInt8]?, _ old: [Datum]?) throws
     -> RowTable.Assignments
   {
-    if let stored, try !table.largeValues(of: stored, in: table.layout(), columns: increment.positions).isEmpty {
+    let large = try stored.map {
+      try step.partition?.largeValues(of: $0, columns: increment.positions)
+        ?? step.table.largeValues(of: $0, in: step.table.layout(), columns: increment.positions)
+    }
+    if large?.isEmpty == false {
       throw SQLError(.programLimitExceeded, "the number is too large to be incremented", hint: "Use SQL.")
     }
     return try increment.assignments(for: old)
@@ -366,7 +401,7 @@ struct RowWrites {
     let onlyReads = step.kind == .check || step.condition == .ifNoneMatch
     let event: PolicyEvent = onlyReads ? .select : step.kind == .delete ? .delete : .update
     let violation = try permit.violation(
-      by: KeyedRow(key: step.key, row: stored), of: step.table, for: event, from: .lockedRow)
+      by: KeyedRow(key: step.key, row: stored), of: step.table, in: step.partition, for: event, from: .lockedRow)
     guard let violation else { return nil }
     let outcome = Self.outcome(of: step.kind, step.condition, exists: false, etag: nil)
     if step.kind == .put, outcome.isSuccess { throw violation }

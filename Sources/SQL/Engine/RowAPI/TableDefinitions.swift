@@ -61,7 +61,9 @@ struct TableDefinitions {
       guard let schema = call.catalog.schema(named: call.schemaName) else {
         throw Problem(.notFound, "There is no schema \(call.schemaName).")
       }
-      let tables = call.catalog.tables.filter { $0.schema == schema.oid && $0.materialized == nil }.sorted {
+      let tables = call.catalog.tables.filter {
+        $0.schema == schema.oid && $0.materialized == nil && !$0.isGeneratedPartition
+      }.sorted {
         Name($0.name) < Name($1.name)
       }
       return Reply(

@@ -72,24 +72,56 @@ struct WriteStep {
 
   var kind: OperationKind
   let condition: Condition
+  /// The table that the call names. The assignments have its positions.
   let table: RowTable
   /// Empty for an insertion and for the deletion of a range.
   var key: [UInt8] = []
   /// Includes the key columns for a put. An increment gets them once its row is locked.
   var assignments = RowTable.Assignments()
   var computation: Computation?
+  /// Set if the table is partitioned, except for the deletion of a range. An insertion gets it from `PartitionLocker`.
+  var partition: RowPartition?
+  /// Set by `anchor` if the table is partitioned.
+  var anchorPartition: RowPartition?
 
   var increment: Increment? { if case .increment(let increment)? = computation { increment } else { nil } }
   var isInsertion: Bool { if case .insertion? = computation { true } else { false } }
 
-  /// The columns whose values the new row inherits.
+  /// The columns whose values the new row inherits, by their positions in the table that stores the row.
   var unassignedPositions: [Int] {
-    kind == .patch ? Set(table.allPositions).subtracting(assignments.map { $0.position }).sorted() : []
+    guard kind == .patch else { return [] }
+    let unassigned = Set(table.allPositions).subtracting(assignments.map { $0.position })
+    return unassigned.map { partition?.positions[$0] ?? $0 }.sorted()
+  }
+
+  /// The partitions whose storage the step may use.
+  var leaves: [TableDescriptor] {
+    var found: [TableDescriptor] = [partition, anchorPartition].compactMap { $0?.descriptor }
+    if case .deletion(let deletion)? = computation, let scan = deletion.scan {
+      found += scan.leaves.map { $0.descriptor }
+    }
+    return found
+  }
+
+  /// Returns the state key under which the idempotency record of a write is stored, if this is its first step.
+  mutating func anchor(for idempotencyKey: IdempotencyKey, _ call: RowCall) throws -> [UInt8] {
+    anchorPartition = partition
+    guard key.isEmpty else { return key }
+    guard table.isPartitioned else {
+      return try RowTable.anchor(for: idempotencyKey, keyTypes: table.keyTypes, in: table.layout())
+    }
+    var given = assignments
+    if case .deletion(let deletion)? = computation, let scan = deletion.scan {
+      given = zip(table.keyPositions, scan.fixedValues).map { ($0, $1) }
+    }
+    let chosen = try table.anchorPartition(for: idempotencyKey, given: given, call.routes(of: table))
+    anchorPartition = chosen
+    return try RowTable.anchor(for: idempotencyKey, keyTypes: table.keyTypes, in: chosen.layout)
   }
 }
 
 extension WriteStep {
-  /// Parses an operation with the definition of its table, which must be locked.
+  /// Parses an operation with the definition of its table, which must be locked unless it is partitioned.
   init(_ item: WriteItem, _ call: RowCall) throws {
     let table =
       if case .typed(let change) = item.form { try call.table(change.table) } else { try call.table(item.table) }
@@ -107,16 +139,23 @@ extension WriteStep {
       values = try table.key(encoded: change.key, for: table.encoding(of: change.table))
       if hasRow { assignments = try table.assignments(of: change) }
     case .increment, .insert, .range:
-      self = try Self.computed(item, in: table)
+      self = try Self.computed(item, in: table, call)
       return
     }
     try table.merge(key: values, into: &assignments, isPut: item.kind == .put)
-    let key = try table.layout().key(values)
-    self.init(kind: item.kind, condition: item.condition, table: table, key: key, assignments: assignments)
+    self.init(kind: item.kind, condition: item.condition, table: table, assignments: assignments)
+    try address(values, call)
   }
 
-  @inline(never) private static func computed(_ item: WriteItem, in table: RowTable) throws -> WriteStep {
-    let layout = try table.layout()
+  /// Finds the state key of the row with these values of the primary key.
+  @inline(__always) private mutating func address(_ values: [Datum], _ call: RowCall) throws {
+    if table.isPartitioned { partition = try call.routes(of: table).partition(for: values) }
+    key = try (partition?.layout ?? table.layout()).key(values)
+  }
+
+  @inline(never) private static func computed(_ item: WriteItem, in table: RowTable, _ call: RowCall) throws
+    -> WriteStep
+  {
     try table.checkHasKey()
     var step = WriteStep(kind: item.kind, condition: item.condition, table: table)
     switch item.form {
@@ -126,7 +165,7 @@ extension WriteStep {
         case .path(let path): try table.key(path: path)
         case .json(let json): try table.key(json: json[...])
         }
-      step.key = try layout.key(values)
+      try step.address(values, call)
       let increment = try Increment(json: amounts, creatingAt: creates ? values : nil, in: table)
       try checkIdentities(among: increment.amounts, in: table)
       step.computation = .increment(increment)
@@ -138,8 +177,11 @@ extension WriteStep {
       try checkIdentities(among: step.assignments, in: table)
       step.computation = .insertion
     case .range(let bounds, let limit):
-      let range = try RowReads.range(bounds, types: table.keyTypes, table, layout)
-      step.computation = .deletion(RangeDeletion(range: range, limit: limit.map { Int(clamping: $0) }))
+      let rows: RangeDeletion.Rows =
+        try table.isPartitioned
+        ? .leaves(PartitionScan(bounds, index: nil, types: table.keyTypes, call.routes(of: table), call.statement))
+        : .range(RowReads.range(bounds, types: table.keyTypes, table, table.layout()))
+      step.computation = .deletion(RangeDeletion(rows: rows, limit: limit.map { Int(clamping: $0) }))
     case .path, .json, .typed: preconditionFailure("the item is a computed write")
     }
     return step

@@ -28,22 +28,25 @@ struct LeaseAttacher {
     else { throw Problem.leaseNotFound(attachments.id) }
   }
 
-  /// Throws unless the user may delete rows of the table, and nothing can make such a delete fail. Its descriptor must be locked.
-  func check(_ table: TableDescriptor) throws {
+  /// Throws unless the user may delete rows of the table, and nothing can make such a delete fail. Its descriptor must be locked,
+  /// or that of `leaf`, which has the rows if the table is partitioned.
+  func check(_ table: TableDescriptor, in leaf: TableDescriptor?) throws {
     try call.access.authorize(tableUse: call.gate(of: table).requirements(.delete, on: .visibleRows))
     guard !table.isImplicit else {
       throw Problem(.conflict, "Table \(table.name) is being added to the catalog, and nothing was executed: retry.")
     }
-    guard let obstacle = obstacleToDeletes(from: table) else { return }
+    guard let obstacle = obstacleToDeletes(from: table, in: leaf) else { return }
     throw Problem(
       .invalidArgument,
       "Rows of table \(table.name) cannot be attached to a lease, because deleting them could fail: \(obstacle). "
         + "Use another table, or write the row without `fs-lease`.")
   }
 
-  private func obstacleToDeletes(from table: TableDescriptor) -> String? {
+  private func obstacleToDeletes(from named: TableDescriptor, in leaf: TableDescriptor?) -> String? {
     let catalog = call.catalog.stored
-    if let trigger = table.triggers.first(where: { $0.events.contains(.delete) }) {
+    let table = leaf ?? named
+    let triggers = named.triggers + (leaf?.triggers.filter { $0.isForEachRow } ?? [])
+    if let trigger = triggers.first(where: { $0.events.contains(.delete) }) {
       return "it has the trigger \(trigger.name)"
     }
     if ([table] + catalog.ancestors(of: table)).contains(where: { !$0.referencedBy.isEmpty }) {
@@ -56,12 +59,12 @@ struct LeaseAttacher {
   }
 
   /// Attaches those of the rows that exist now. The transaction has written them all.
-  func attach(_ written: [(table: RowTable, key: [UInt8])]) throws {
+  func attach(_ written: [RowLocation]) throws {
     var seen: Set<[UInt8]> = []
     let distinct = written.filter { seen.insert($0.key).inserted }
     let states = try call.currentTransaction.storage.inspect(distinct.map(\.key), .latest)
     let rows = zip(distinct, states).compactMap { target, state in
-      state.row.map { (table: target.table, row: KeyedRow(key: target.key, row: $0)) }
+      state.row.map { (location: target, row: KeyedRow(key: target.key, row: $0)) }
     }
     guard !rows.isEmpty else { return }
     try checkPolicies(for: rows)
@@ -81,11 +84,11 @@ struct LeaseAttacher {
   }
 
   /// Throws 42501 unless row-level security would let the user delete the rows.
-  private func checkPolicies(for rows: [(table: RowTable, row: KeyedRow)]) throws {
+  private func checkPolicies(for rows: [(location: RowLocation, row: KeyedRow)]) throws {
     let restrictions = RowRestrictions(call.access, call.statement)
-    for (table, row) in rows {
+    for (location, row) in rows {
       let violation = try restrictions.violation(
-        by: row, of: table.descriptor, in: table.layout(), for: .delete, from: .lockedRow)
+        by: row, of: location.table.descriptor, in: location.layout(), for: .delete, from: .lockedRow)
       if let violation { throw violation }
     }
   }

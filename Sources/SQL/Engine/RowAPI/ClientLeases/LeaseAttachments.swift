@@ -2,6 +2,7 @@ import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLExecutor
 import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
@@ -16,6 +17,9 @@ import FSTables
 ///
 /// A claim is written in the same transaction as its row, so both have the same etag. Any later write of the row thus detaches it,
 /// and no other writer has to know about leases.
+///
+/// The table is the one that the write has named, also if it is partitioned. So an entry still finds its row when that has moved to other
+/// storage, and only the claim knows the storage in which the row was attached.
 ///
 /// Locks are taken in this order: count, claims, list. A writer has locked its own rows before.
 struct LeaseAttachments {
@@ -38,9 +42,10 @@ struct LeaseAttachments {
   /// A listed row whose table exists.
   struct Row {
     let entry: Entry
-    let table: RowTable
-    /// The state key.
-    let key: [UInt8]
+    let location: RowLocation
+
+    var table: RowTable { location.table }
+    var key: [UInt8] { location.key }
   }
 
   let id: ClientLeaseID
@@ -100,20 +105,21 @@ struct LeaseAttachments {
   // MARK: - Attaching
 
   /// Attaches rows that the transaction has just written. Returns the number of entries that the list has gained.
-  func attach(_ rows: [(table: RowTable, row: KeyedRow)]) throws -> Int {
+  func attach(_ rows: [(location: RowLocation, row: KeyedRow)]) throws -> Int {
     var claims: [(key: String, value: [UInt8]?)] = []
     var listed: [(key: String, value: [UInt8]?)] = []
-    for (table, row) in rows {
+    for (location, row) in rows {
       call.node.charge(work: Self.rowWork)
-      let values = try values(of: row, table)
+      let table = location.table
+      let values = try values(of: row, at: location)
       let entry = entry(table: table.descriptor.oid, key: try keyJSON(of: values, table))
-      guard stateKey(of: entry, in: table) == row.key else {
+      guard try self.location(of: entry, in: table)?.key == row.key else {
         throw Problem(
           .notSupported, "A row with this key cannot be attached to a lease, because JSON cannot express it.")
       }
       var columns = try hashes(of: values, table)
       if table.descriptor.rowSecurity.isEnabled { columns += try digest(of: values, at: table.allPositions, table) }
-      let claim = LeaseClaim(lease: id, isRestored: false, storage: storageHash(of: table), columns: columns)
+      let claim = LeaseClaim(lease: id, isRestored: false, storage: storageHash(at: location), columns: columns)
       claims.append((entry.claimKey, claim.value))
       listed.append((listPrefix + entry.name, entry.value))
     }
@@ -144,18 +150,25 @@ struct LeaseAttachments {
   }
 
   /// Returns nil if the table's key has changed so that no row can have this one.
-  private func stateKey(of entry: Entry, in table: RowTable) -> [UInt8]? {
-    try? table.layout().key(table.key(json: entry.key[...]))
+  private func location(of entry: Entry, in table: RowTable) throws -> RowLocation? {
+    guard let values = try? table.key(json: entry.key[...]) else { return nil }
+    // Unlike an invalid key, storage that this node does not know yet must be an error.
+    let partition = table.isPartitioned ? try call.routes(of: table).partition(for: values) : nil
+    let layout = try partition?.layout ?? table.layout()
+    return (try? layout.key(values)).map { RowLocation(table: table, partition: partition, key: $0) }
   }
 
-  private func storageHash(of table: RowTable) -> UInt32 {
-    UInt32(truncatingIfNeeded: Array(table.descriptor.storage.utf8).withBytes { stableHash($0) })
+  private func storageHash(at location: RowLocation) -> UInt32 {
+    let name = (location.partition?.descriptor ?? location.table.descriptor).storage
+    return UInt32(truncatingIfNeeded: Array(name.utf8).withBytes { stableHash($0) })
   }
 
   /// Returns the values of the latest version of a row, including the large ones. They are paid for until the next call.
-  private func values(of row: KeyedRow, _ table: RowTable) throws -> [Datum] {
+  private func values(of row: KeyedRow, at location: RowLocation) throws -> [Datum] {
     largeValues.release()
-    return try largeValues.decode(key: row.key, row: row.row, in: table.layout(), from: .lockedRow, call.statement)
+    let values = try largeValues.decode(
+      key: row.key, row: row.row, in: location.layout(), from: .lockedRow, call.statement)
+    return location.partition?.columns.forTable(values) ?? values
   }
 
   private func hashes(of values: [Datum], _ table: RowTable) throws -> [LeaseClaim.Column] {
@@ -194,14 +207,14 @@ struct LeaseAttachments {
   func rows(of entries: [Entry]) throws -> [Row] {
     // Never iterated.
     var tables: [OID: RowTable] = [:]
+    let partitions = RowPartitionCache()
     return try entries.compactMap { entry in
       call.node.charge(work: Self.rowWork)
       guard let descriptor = call.catalog.stored.table(entry.table) else { return nil }
       let table = try tables[entry.table] ?? RowTable(descriptor, call.statement)
       tables[entry.table] = table
-      // Unlike an invalid key, storage that this node does not know yet must be an error.
-      _ = try table.layout()
-      return stateKey(of: entry, in: table).map { Row(entry: entry, table: table, key: $0) }
+      table.partitionCache = partitions
+      return try location(of: entry, in: table).map { Row(entry: entry, location: $0) }
     }
   }
 
@@ -218,8 +231,9 @@ struct LeaseAttachments {
     #endif
     guard let stored = state.row, let claim = LeaseClaim.of(claimState), claim.lease == id else { return false }
     if state.visibleVersion == claimState.visibleVersion { return true }
-    guard !claim.hasKeptEtag(inStorage: storageHash(of: row.table)) else { return false }
-    return claim.hasValues(of: try hashes(of: values(of: KeyedRow(key: row.key, row: stored), row.table), row.table))
+    guard !claim.hasKeptEtag(inStorage: storageHash(at: row.location)) else { return false }
+    return claim.hasValues(
+      of: try hashes(of: values(of: KeyedRow(key: row.key, row: stored), at: row.location), row.table))
   }
 
   /// Returns those of the attached rows that the lease's owner may delete. The session must act as that owner, and the rows must be locked.
@@ -232,19 +246,21 @@ struct LeaseAttachments {
     let claims = try storage.inspect(attached.map { leases.key($0.entry.claimKey) }, .latest)
     let restrictions = RowRestrictions(call.access, call.statement)
     return try attached.indices.filter { position in
-      let table = attached[position].table
+      let location = attached[position].location
+      let table = location.table
       guard table.descriptor.rowSecurity.isEnabled else { return true }
       guard let stored = states[position].row, let claim = LeaseClaim.of(claims[position]) else { return false }
       let row = KeyedRow(key: attached[position].key, row: stored)
-      return try wasTested(row, of: table, claim)
-        || restrictions.violation(by: row, of: table.descriptor, in: table.layout(), for: .delete, from: .lockedRow)
+      return try wasTested(row, at: location, claim)
+        || restrictions.violation(by: row, of: table.descriptor, in: location.layout(), for: .delete, from: .lockedRow)
           == nil
     }.map { attached[$0] }
   }
 
   /// Whether a row has the values that it had when it was attached. Columns that have been added since do not count.
-  private func wasTested(_ row: KeyedRow, of table: RowTable, _ claim: LeaseClaim) throws -> Bool {
-    let values = try values(of: row, table)
+  private func wasTested(_ row: KeyedRow, at location: RowLocation, _ claim: LeaseClaim) throws -> Bool {
+    let table = location.table
+    let values = try values(of: row, at: location)
     guard !claim.digest.isEmpty else { return claim.hasValues(of: try hashes(of: values, table)) }
     let ids = Set(claim.columns.map(\.id))
     let positions = table.allPositions.filter { ids.contains(table.descriptor.columns[$0].id) }

@@ -81,6 +81,7 @@ struct LeaseDeleter {
       table = entries.first.flatMap { call.catalog.stored.table($0.table) }.map { name(of: $0, call) }
       if exists { try transaction.lockDescriptors(Set(entries.map(\.table)).sorted().filter(isTable(call))) }
       rows = exists ? try attachments.rows(of: entries) : []
+      try lockPartitions(of: rows, transaction)
       // A whole restore writes the catalogs after the leases.
       if rows.count < entries.count, call.node.directory.table(named: StorageName.restoreMarker) != nil {
         throw Problem(.notReady, "A restore is in progress.")
@@ -95,6 +96,15 @@ struct LeaseDeleter {
       try transaction.commit()
     }
     if try couldDeleteItself(rows, call) { try finish() } else { try call.session.authority.withoutUserCode(finish) }
+  }
+
+  /// Throws `StaleCatalog` if the rows have to be found again.
+  private func lockPartitions(of rows: [LeaseAttachments.Row], _ transaction: SQLTransaction) throws {
+    let leaves = Set(rows.compactMap { $0.location.partition?.descriptor.oid })
+    guard !leaves.isEmpty else { return }
+    let routedIn = transaction.stored
+    try transaction.lockDescriptors(leaves.sorted())
+    guard transaction.stored === routedIn else { throw StaleCatalog() }
   }
 
   /// Whether the lease's owner could still log in and delete the rows. Otherwise the owner must not cause any code to run: its
@@ -130,7 +140,7 @@ struct LeaseDeleter {
       rest = rest.dropFirst(run.count)
       current = name(of: table.descriptor, call)
       let permit = try RowPermit.forEnd(ofLease: id, deletingFrom: table.descriptor, call)
-      try RowWrites.delete(run.map(\.key), from: table, permit, call)
+      try RowWrites.delete(run.map(\.location), from: table, permit, call)
       #if PLANTED_BUGS
         if PlantedBug.clientLeaseRowsDeletedApart.isPlanted, !rest.isEmpty {
           try transaction.commit()

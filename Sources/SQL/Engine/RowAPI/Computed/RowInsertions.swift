@@ -2,7 +2,6 @@ import FSAPI
 import FSEncoding
 import FSSQLCatalog
 import FSSQLExecutor
-import FSSQLFunctions
 import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
@@ -16,6 +15,8 @@ import FSSQLTypes
 ///     bigint        the microseconds since 1970, or the next number that no row has
 ///
 /// The lock on the new key makes a number unique. The clock only makes it likely to be free, and orders the rows roughly by age.
+///
+/// A key column that selects a partition has got its value from `PartitionLocker` already.
 struct RowInsertions {
   let call: RowCall
   let permit: RowPermit
@@ -28,71 +29,64 @@ struct RowInsertions {
 
   /// Returns the state key of each new row, and its key columns as a JSON object. `progress` is that of `TableWriter.apply`.
   /// Throws 23505 if a key that was not generated is taken.
-  func insert(_ requested: [RowTable.Assignments], progress: (Int?) -> Void) throws -> [(key: [UInt8], json: [UInt8])] {
+  func insert(_ steps: ArraySlice<WriteStep>, progress: (Int?) -> Void) throws -> [(key: [UInt8], json: [UInt8])] {
+    // Each row has the columns of its leaf.
     var rows: [[Datum]] = []
-    for (number, given) in requested.enumerated() {
+    var leaves: [RowTableWriter] = []
+    for (number, step) in steps.enumerated() {
       progress(number)
       call.node.charge(work: Self.columnWork * table.allPositions.count)
-      let row = try writer.row(with: table.typed?.addingStoredDefaults(to: given) ?? given)
-      rows.append(try writer.interceptor?.beginInsertion(of: row) ?? row)
+      try step.partition?.checkIsLeaf()
+      let target = try writer.target(step.partition)
+      if step.partition != nil { leaves.append(target) }
+      let given = step.assignments
+      let row = target.arranged(try writer.row(with: table.typed?.addingStoredDefaults(to: given) ?? given))
+      rows.append(try target.interceptor?.beginInsertion(of: row) ?? row)
     }
+    func target(_ number: Int) -> RowTableWriter { leaves.isEmpty ? writer : leaves[number] }
     progress(nil)
-    try generateKeys(in: &rows)
+    try generateKeys(in: &rows) { target($0).writer.primary }
     var changes: [TableWriter.Change] = []
     var keys: [(key: [UInt8], json: [UInt8])] = []
-    let layout = writer.writer.primary
-    for (number, given) in requested.enumerated() {
+    for (number, step) in steps.enumerated() {
       progress(number)
-      try writer.interceptor?.generateColumns(in: &rows[number], given: given)
+      let target = target(number)
+      try target.interceptor?.generateColumns(in: &rows[number], given: target.arranged(step.assignments))
+      let named = target.named(rows[number])
+      try permit.check(TableWriter.Change(new: named), isInsertion: true, of: table.descriptor)
       let change = TableWriter.Change(new: rows[number])
-      try permit.check(change, isInsertion: true, of: table.descriptor)
-      changes.append(try writer.writer.prepare(change, checking: writer.checker, writer.largeValues))
+      changes.append(try target.writer.prepare(change, checking: target.checker, target.largeValues))
+      let layout = target.writer.primary
       let key = try layout.key(layout.keyValues(of: rows[number]))
-      keys.append((key, try table.json(of: rows[number], columns: table.keyPositions)))
+      keys.append((key, try table.json(of: named, columns: table.keyPositions)))
     }
-    try writer.writer.apply(changes, progress: progress)
+    try writer.apply(changes, by: leaves, progress: progress)
     progress(nil)
     try writer.context.flushWrites()
-    try writer.interceptor?.record(changes)
+    try writer.record(changes, by: leaves)
     try writer.context.finishWrites()
     return keys
   }
 
-  private func generateKeys(in rows: inout [[Datum]]) throws {
-    guard let position = table.keyPositions.last, table.descriptor.columns[position].generation == nil else { return }
-    let column = table.descriptor.columns[position]
-    let lacking = rows.indices.filter { rows[$0][position].isNull }
-    guard !lacking.isEmpty else { return }
-    guard column.type != .int8 else { return try number(&rows, lacking, at: position) }
-    guard column.type == .uuid || column.type == .text else {
-      throw table.facade.invalidKey(
-        "Key column \(column.name) has no default, and only a bigint, a uuid or a text can be generated. "
-          + "Give it a value, a default or an identity.")
-    }
-    for number in lacking {
-      var bytes: [UInt8] = []
-      for _ in 0..<2 { bytes.appendBigEndian(call.node.host.random()) }
-      var key = Datum.uuid(bytes, version: 4)
-      if column.type == .text { key = .bytes(try TextFormat.format(key, as: .uuid, call.statement)) }
-      rows[number][position] = try table.fitted(key, for: position)
-    }
-  }
-
-  /// Gives the rows ascending numbers, and locks their keys.
-  private func number(_ rows: inout [[Datum]], _ lacking: [Int], at position: Int) throws {
-    let layout = writer.writer.primary
+  /// `layout` returns the layout of the row with a number.
+  private func generateKeys(in rows: inout [[Datum]], layout: (Int) -> TableLayout) throws {
+    guard let last = table.keyPositions.last, table.descriptor.columns[last].generation == nil else { return }
+    let keyNumber = table.keyPositions.count - 1
+    let generator = KeyGenerator(call: call, table: table)
     let writes = writer.context.writes
-    var last = Int64.min
-    var pending = lacking[...]
+    var lastNumber = Int64.min
+    var pending = rows.indices.filter { rows[$0][layout($0).keyPositions[keyNumber]].isNull }[...]
+    // Numbers ascend, so those after one that is taken are replaced too.
     while !pending.isEmpty {
       try call.node.checkInterrupt()
-      var keys: [[UInt8]?] = []
       for number in pending {
-        last = max(last + 1, call.node.host.wallTime)
-        rows[number][position] = try table.fitted(.int(last), for: position)
+        rows[number][layout(number).keyPositions[keyNumber]] = try generator.next(after: &lastNumber)
+      }
+      guard table.descriptor.columns[last].type == .int8 else { return }
+      let keys: [[UInt8]?] = try pending.map { number in
         // Another key column may be null, which the constraints report.
-        let values = layout.keyValues(of: rows[number])
-        keys.append(values.contains { $0.isNull } ? nil : try layout.key(values))
+        let values = layout(number).keyValues(of: rows[number])
+        return values.contains { $0.isNull } ? nil : try layout(number).key(values)
       }
       try writes.lock(keys.compactMap { $0 }, areNew: true)
       let free = keys.prefix { key in key.map { writes[$0] == nil } ?? true }

@@ -99,6 +99,8 @@ package final class DirectTableService {
       return try read(
         table.key(path: path.key), of: table, columns(names), as: .json, bytesMax: bytesMax, for: operation)
     case .scan(let scan):
+      // Their cursors have another form.
+      guard !table.isPartitioned, !table.isBeingRewritten else { return .declined }
       return .replied(
         try pages.read(scan, of: table, columns: columns(scan.columns), bytesMax: bytesMax, session.transaction))
     case .read(let typed):
@@ -115,6 +117,9 @@ package final class DirectTableService {
     _ values: [Datum], of table: RowTable, _ columns: [Int], as format: ResponsePrinter.Format, bytesMax: Int,
     for operation: Operation
   ) throws -> Outcome {
+    if table.isPartitioned {
+      return try read(values, inLeafOf: table, columns, as: format, bytesMax: bytesMax, for: operation)
+    }
     let layout = try table.layout()
     guard let key = layout.uniqueKey(values), let local = session.node.local else { return .declined }
     switch key.withBytes(local.committedRow) {
@@ -128,6 +133,19 @@ package final class DirectTableService {
       try table.append(row, in: layout, columns: columns, as: format, to: &reply.body)
       return .replied(reply)
     }
+  }
+
+  @inline(never) private func read(
+    _ values: [Datum], inLeafOf table: RowTable, _ columns: [Int], as format: ResponsePrinter.Format, bytesMax: Int,
+    for operation: Operation
+  ) throws -> Outcome {
+    // Before that version, the routes would wait for a request.
+    guard session.node.directory.clusterVersion >= .fourth else { return .declined }
+    let routes = try RowRoutes(table, session.transaction, session.statement, isInClientTransaction: false)
+    let partition = try routes.partition(for: values)
+    guard partition.isLeaf, partition.descriptor.typedStorage == nil else { return .declined }
+    let positions = columns.map { partition.positions[$0] }
+    return try read(values, of: partition.table(), positions, as: format, bytesMax: bytesMax, for: operation)
   }
 
   // MARK: - Writes
@@ -158,6 +176,7 @@ package final class DirectTableService {
   }
 
   private func writable(_ rows: RowTable, _ privileges: Privileges) throws -> DirectWriteBuilder.Table? {
+    guard !rows.isPartitioned, !rows.isBeingRewritten else { return nil }
     if rows.directTarget == nil { rows.directTarget = try DirectTarget(rows, session.transaction, session.statement) }
     return rows.directTarget.map { DirectWriteBuilder.Table(rows: rows, target: $0, privileges: privileges) }
   }
