@@ -1,3 +1,5 @@
+import FSEncoding
+
 /// The 64-bit hashes by which PostgreSQL places rows in hash partitions. A dump loads each partition separately, so both systems
 /// must agree on them. Equal values have equal hashes, also across the integer types and across the floating-point types.
 ///
