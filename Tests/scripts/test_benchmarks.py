@@ -16,8 +16,9 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.dont_write_bytecode = True
 sys.path += [str(ROOT / "Tests/Benchmarks"), str(ROOT / "Tests/api/lib")]
 
+from commands import capacity  # noqa: E402
 from commands import etcd as script  # noqa: E402
-from harness import etcd, h2load, keys, machine, metrics, rounds, runs  # noqa: E402
+from harness import etcd, h2load, keys, machine, metrics, rounds, runs, slow_cores  # noqa: E402
 from harness.failures import Failed, Missing  # noqa: E402
 from harness.measurements import Measurement, Measurements, number  # noqa: E402
 from harness.request import Request  # noqa: E402
@@ -42,6 +43,40 @@ req/s           :   12172.00    13887.23    13029.61     1212.85   100.00%
 """
 REJECTED = OUTPUT.replace("20 succeeded, 0 failed", "0 succeeded, 20 failed").replace(
     "20 2xx, 0 3xx, 0 4xx", "0 2xx, 0 3xx, 20 4xx")
+
+
+class Capacity(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def controller(self, mounts, controllers="cpu io", enabled="cpu"):
+        files = {"cgroup": "1:cpu,cpuacct:/\n0::/\n", "mounts": "".join(f"cgroup {self.directory} {mount} 0 0\n" for mount in mounts),
+                 "cgroup.controllers": controllers, "cgroup.subtree_control": enabled}
+        for name, text in files.items():
+            (self.directory / name).write_text(text)
+        return slow_cores.find_controller(self.directory)
+
+    def test_the_version_that_has_the_cpu_controller_is_used(self):
+        self.assertIsInstance(self.controller(["cgroup rw,cpuset", "cgroup2 rw"]), slow_cores.Version2)
+        self.assertIsInstance(self.controller(["cgroup2 rw", "cgroup rw,cpu,cpuacct"], controllers="hugetlb"), slow_cores.Version1)
+        self.assertRaises(Missing, self.controller, ["cgroup2 rw"], controllers="cpuset")
+        self.assertRaisesRegex(Missing, "subtree_control", self.controller, ["cgroup2 rw"], enabled="io")
+
+    def test_only_commits_in_the_measurement_count_and_the_limit_must_hold(self):
+        def summarize(used):
+            first, last = capacity.Clocks(10, {1: 5, 2: 5}, {}), capacity.Clocks(20, {1: 5.5, 2: 5 + used}, {})
+            return capacity.summarize(first, last, [], [9, 10, 19, 20], 1)
+
+        self.assertEqual(summarize(1), capacity.Sample(0.2, 750_000, [0.5, 1], 0.25))
+        self.assertRaisesRegex(Failed, "not enforced", summarize, 2)
+
+    def test_the_documents_have_one_place_each_for_the_results(self):
+        (self.directory / "Docs").mkdir()
+        for name in ("README.md", "Docs/Performance.md"):
+            (self.directory / name).write_bytes((ROOT / name).read_bytes())
+        capacity.update_documents({"tpcb": dict.fromkeys(capacity.LAYOUTS, (77.7, 1234))}, self.directory)
+        self.assertIn("77.7, 77.7]\n```", (self.directory / "README.md").read_text(encoding="utf-8"))
+        self.assertIn("| `groups-3x4` | 3 × 4 | 77.7 | 1,234 µs |\n\n", (self.directory / "Docs/Performance.md").read_text(encoding="utf-8"))
 
 
 class H2load(unittest.TestCase):
