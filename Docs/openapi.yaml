@@ -265,6 +265,7 @@ components:
         epoch: *count
         shards: {type: array, items: {$ref: "#/components/schemas/Shard"}}
         nodes: {type: array, items: {type: object, required: [id, address], properties: {id: *text, address: *text}}}
+        partitioning: {type: object, description: "Only for a partitioned table: which leaf has a key. Docs/API/Writing-a-client.md describes it."}
     Shard:
       type: object
       required: [id, table, start, end, leader, replicas, epoch]
@@ -276,6 +277,8 @@ components:
         start_key: &boundValues {type: string, description: "In the key-value format, the values of the bound as in a path."}
         end_key: *boundValues
         key_encoding: {type: array, items: *text, description: The leading parts of a key. Only the first shard of a split table in the key-value format has it.}
+        leaf: *count
+        leaf_key_encoding: {type: array, items: *text, description: "In a partitioned table, the key_encoding of a split leaf."}
         leader: *textOrNull
         leader_lane: *count
         replicas: {type: [array, "null"], minItems: 1, items: {type: object, required: [node, role], properties: {node: *text, lane: *count, role: {enum: [voter, learner]}}}}

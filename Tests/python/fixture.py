@@ -102,6 +102,20 @@ class ClusterCase(unittest.TestCase):
     def lead(self, table, position, node):
         self.administer("POST", f"/v1/shards/{self.shards(table)[position]['id']}/leader", {"to": f"n{node}"})
 
+    def count(self, metric):
+        return sum(self.cluster.metric(node, f"filestore_{metric}_total") for node in NODES)
+
+    def go_straight(self, work, nodes):
+        """Repeats `work` until all its calls have gone straight to exactly these nodes."""
+
+        def is_routed():
+            self.reports.clear()
+            work()
+            calls = [report for report in self.reports if report.table]
+            return all(map(is_straight, calls)) and {report.node for report in calls} == set(map(self.address, nodes))
+
+        self.cluster.wait(is_routed, f"all calls go straight to the nodes {nodes}", WAIT_TIMEOUT)
+
     def address(self, node):
         return f"127.0.0.1:{self.cluster.ports[node - 1]}"
 

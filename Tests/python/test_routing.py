@@ -9,27 +9,13 @@ import filestore
 from filestore import Column, Put
 from filestore._connection import Connection
 from filestore._messages import NotSent
-from fixture import NODES, WAIT_TIMEOUT, VECTORS, ClusterCase, is_straight
+from fixture import WAIT_TIMEOUT, VECTORS, ClusterCase
 
 SQL_TYPES = {"int64": "bigint", "text": "text", "bytes": "bytea", "uuid": "uuid"}
 
 
 class Routing(ClusterCase):
     settings = {1: {"FILESTORED_CORES": "2"}}
-
-    def count(self, metric):
-        return sum(self.cluster.metric(node, f"filestore_{metric}_total") for node in NODES)
-
-    def go_straight(self, work, nodes):
-        """Repeats `work` until all its calls have gone straight to exactly these nodes."""
-
-        def is_routed():
-            self.reports.clear()
-            work()
-            calls = [report for report in self.reports if report.table]
-            return all(map(is_straight, calls)) and {report.node for report in calls} == set(map(self.address, nodes))
-
-        self.cluster.wait(is_routed, f"all calls go straight to the nodes {nodes}", WAIT_TIMEOUT)
 
     def test_the_nodes_encode_the_keys_of_the_vectors_alike(self):
         # A split at a key shows its encoding.

@@ -18,6 +18,7 @@ from filestore._configuration import Endpoint
 from filestore._connection import Connection
 from filestore._keys import KeyEncoding, stable_hash
 from filestore._messages import Lost, NotSent, Request, Response, Safety
+from filestore._partitions import Partitioning, parse_value, partition_hash
 from filestore._routes import TableRoutes
 from filestore._watches import Position
 from fixture import ROOT, VECTORS, python_in
@@ -58,6 +59,41 @@ class Vectors(unittest.TestCase):
         for vector in VECTORS["key_value_keys"]:
             encoding = KeyEncoding.of_shard_map(vector["key_encoding"])
             self.assertEqual(encoding.encode(vector["key"]), (bytes.fromhex(vector["encoded"]), vector["whole"]), vector)
+
+    def test_partition_hashes(self):
+        documented = {}
+        exec(python_in("Writing-a-client.md"), documented)
+        for vector in VECTORS["partition_hashes"]:
+            values = list(map(parse_value, vector["types"], vector["key"] if isinstance(vector["key"], list) else [vector["key"]]))
+            for function in (partition_hash, documented["partition_hash"]):
+                self.assertEqual(f"{function(values):016x}", vector["hash"], vector)
+
+    def test_partitioned_tables(self):
+        for vector in VECTORS["partitioned_tables"]:
+            partitioning = Partitioning(vector["partitioning"])
+            self.assertEqual([partitioning.leaf_of(one["key"]) for one in vector["keys"]], [one["leaf"] for one in vector["keys"]], vector["table"])
+            self.assertIsNone(partitioning.leaf_of(None))
+
+    def test_a_split_leaf_has_its_own_bounds_and_a_redirect_changes_only_the_shard_of_its_key(self):
+        (vector,) = (one for one in VECTORS["partitioned_tables"] if one["table"] == "numbers")
+        five = base64.b64encode(bytes([0x81, 5])).decode()
+        listed = [{"id": 1, "leaf": 0, "start": "", "end": "", "leader": "a"},
+                  {"id": 2, "leaf": 1, "start": "", "end": five, "leader": "b", "leaf_key_encoding": ["int64"]},
+                  {"id": 3, "leaf": 1, "start": five, "end": "", "leader": "a"}]
+        routes = TableRoutes()
+        routes.begin_refresh(0)
+
+        def leaders():
+            return [shard and shard.leader for shard in map(routes.shard_of, (-6, 4, 5, 100))]
+
+        routes.install_partitions(vector["partitioning"], listed, {"a": A, "b": B}, 0)
+        self.assertEqual(leaders(), [A, B, A, None])
+        routes.redirect(5, C, {"id": 9, "start": "", "end": ""}, now=1)
+        routes.install_partitions(vector["partitioning"], listed, {"a": A, "b": B}, 0)
+        self.assertEqual(leaders(), [A, B, C, None])
+        self.assertTrue(routes.begin_refresh(2))
+        routes_with([], ["b"], routes=routes)
+        self.assertEqual(leaders(), [B] * 4)
 
     def test_redirects(self):
         for vector in VECTORS["redirects"]:

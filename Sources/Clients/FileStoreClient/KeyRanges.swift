@@ -1,9 +1,19 @@
 import FSEncoding
 import FSSchema
 
-/// The division of a table's keys among its shards. Shards are identified by their position in key order.
+/// The division of a table's keys among its shards. Shards are identified by their position in the shard map.
 package struct KeyRanges: Sendable {
-  /// The encoded start key of each shard except the first, in ascending order.
+  /// The shards of one leaf of a partitioned table. They are adjacent in the map.
+  private struct Leaf {
+    var first: Int
+    var ranges = KeyRanges()
+  }
+
+  /// Nil unless the table is partitioned.
+  private(set) var partitioning: Partitioning?
+  /// By number. Never iterated.
+  private var leaves: [Int: Leaf] = [:]
+  /// The encoded start key of each shard except the first, in ascending order. It is empty for a partitioned table.
   package var cuts: [[UInt8]] = []
   /// A split table needs the first for the typed format, and the second for the key-value format.
   private var table: Table?
@@ -14,8 +24,24 @@ package struct KeyRanges: Sendable {
   package var needsDescription: Bool { !cuts.isEmpty && table == nil && encoding == nil }
 
   mutating func take(_ map: Routes.Map) {
+    partitioning = map.partitioning
+    leaves = [:]
+    guard partitioning == nil else { return takeLeaves(of: map) }
     cuts = map.shards.dropFirst().map { Array($0.start) }
     encoding = map.shards.first?.keyEncoding.map(KeyValueEncoding.init)
+  }
+
+  private mutating func takeLeaves(of map: Routes.Map) {
+    cuts = []
+    for (position, shard) in map.shards.enumerated() {
+      guard let number = shard.leaf else { continue }
+      if leaves[number] == nil {
+        leaves[number] = Leaf(first: position)
+        leaves[number]?.ranges.encoding = shard.leafKeyEncoding.map(KeyValueEncoding.init)
+      } else {
+        leaves[number]?.ranges.cuts.append(Array(shard.start))
+      }
+    }
   }
 
   /// Parses the response to `GET /v1/tables/{table}`. If it cannot be parsed, no key can be mapped to a shard.
@@ -30,9 +56,13 @@ package struct KeyRanges: Sendable {
     }
   }
 
-  /// Returns the position of the shard that holds a path key, or nil if it cannot be determined. With one shard, the
-  /// key is not evaluated.
+  /// Returns the position of the shard that holds a path key, or nil if it cannot be determined. The key is not evaluated
+  /// for a table with one shard and no partitions.
   package func position(of pathKey: @autoclosure () -> [UInt8]?) -> Int? {
+    if let partitioning {
+      guard let key = pathKey(), let leaf = partitioning.leaf(of: key).flatMap({ leaves[$0] }) else { return nil }
+      return leaf.ranges.position(of: key).map { leaf.first + $0 }
+    }
     if cuts.isEmpty { return 0 }
     if let encoding {
       guard let key = pathKey().flatMap(encoding.encode) else { return nil }

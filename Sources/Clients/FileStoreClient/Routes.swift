@@ -10,7 +10,7 @@ import FoundationEssentials
 ///                                      └── reconnected, or the ────┘
 ///                                          map names another leader
 ///
-/// A shard is identified by its position in its table. A nil shard means that the request's shard is unknown, so the
+/// A shard is identified by its position in its table's map. A nil shard means that the request's shard is unknown, so the
 /// request is forwarded.
 struct Routes {
   enum Routing: Equatable {
@@ -32,10 +32,14 @@ struct Routes {
       /// Only the first shard of a split table in the key-value format has it.
       var keyEncoding: [String]?
       var leaderLane: UInt16?
+      /// In a partitioned table: the number of the shard's leaf, and the `keyEncoding` of a split leaf.
+      var leaf: Int?
+      var leafKeyEncoding: [String]?
     }
     struct Node: Decodable { var id, address: String }
     var shards: [Shard]
     var nodes: [Node]
+    var partitioning: Partitioning?
 
     static func decode(_ json: [UInt8]) throws -> Map {
       let decoder = JSONDecoder()
@@ -64,6 +68,8 @@ struct Routes {
     /// The leader's lane. Nil if it is unknown, or the node has only one.
     var lane: LaneID?
     var leaderUpdatedAt = Instant.zero
+    /// Nil unless the table is partitioned.
+    var leaf: Int?
   }
 
   private struct Route {
@@ -159,8 +165,10 @@ struct Routes {
   }
 
   /// Makes a range one of the table's shards, and returns its position. The keys outside it keep their leaders.
+  ///
+  /// Returns nil for a partitioned table, because the range may be one of a leaf that the map lacks.
   mutating func take(_ range: RedirectedRange, of table: String) -> Int? {
-    guard var route = tables[Name(table)] else { return nil }
+    guard var route = tables[Name(table)], route.ranges.partitioning == nil else { return nil }
     let first = route.ranges.position(ofEncoded: Array(range.start))
     if route.shards[first].start == range.start, route.shards[first].end == range.end { return first }
     var before = Array(route.shards[...first])
@@ -218,13 +226,18 @@ struct Routes {
     for node in map.nodes { nodes[node.id] = learn(node.address) }
     members = Set(nodes.values)
     guard var route = tables[Name(table)], let first = map.shards.first else { return }
-    route.shards = map.shards.map { entry in
-      let known = route.shards[route.ranges.position(ofEncoded: Array(entry.start))]
+    // With other partitions, the cached shards hold other keys.
+    let cached = route.ranges.partitioning == map.partitioning ? route.shards : []
+    route.shards = map.shards.enumerated().map { index, entry in
+      let position = map.partitioning == nil ? route.ranges.position(ofEncoded: Array(entry.start)) : index
       let leader = entry.leader.flatMap { nodes[$0] }
-      if known.start == entry.start, known.end == entry.end, known.leaderUpdatedAt > requestedAt || leader == nil {
+      if let known = cached.dropFirst(position).first, known.leaf == entry.leaf, known.start == entry.start,
+        known.end == entry.end, known.leaderUpdatedAt > requestedAt || leader == nil
+      {
         return known
       }
-      return Shard(start: entry.start, end: entry.end, leader: leader, lane: entry.leaderLane.map { LaneID($0) })
+      let lane = entry.leaderLane.map { LaneID($0) }
+      return Shard(start: entry.start, end: entry.end, leader: leader, lane: lane, leaf: entry.leaf)
     }
     if route.id != first.id { (route.id, route.ranges) = (first.id, KeyRanges()) }
     route.ranges.take(map)

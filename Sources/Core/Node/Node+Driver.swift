@@ -87,6 +87,9 @@ extension Node {
   package var health: NodeHealth { statusCollector.health }
   package func ownStatus() -> NodeStatus { statusCollector.ownStatus() }
   package func knownShardsJSON(table name: String?) -> [UInt8] { renderer.knownShardsJSON(table: name) }
+  package func knownShardsJSON(leaves: [String], partitioning: [UInt8]) -> [UInt8] {
+    renderer.knownShardsJSON(leaves: leaves, partitioning: partitioning)
+  }
   package func joinStatus(_ token: String) -> JoinStatus? { membership.joinStatus(token) }
 
   /// The number of requests that wait for a transaction in the shards that this node leads.
@@ -102,7 +105,8 @@ extension Node {
   package func addDiagnostics(to json: inout JSONObjectWriter, includesKeys: Bool, _ context: any WorkloadContext) {
     DiagnosticsRenderer(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, workload: workloadRenderer(context),
-      relayedNodes: peerRelay.relayedNodes, rejections: staleDisks.rejections, load: activity.measureKeys()
+      relayedNodes: peerRelay.relayedNodes, rejections: staleDisks.rejections, load: activity.measureKeys(),
+      activity: activity
     ).add(to: &json, includesKeys: includesKeys)
   }
 

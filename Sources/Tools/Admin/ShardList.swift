@@ -18,9 +18,11 @@ package struct ShardList: Decodable {
     package var colocation: String?
     /// For a table or an index of SQL, the values of `start` as in a URL path.
     package var startKey: String?
+    /// Set in the list of a partitioned table.
+    package var leaf: Int?
 
     private enum CodingKeys: String, CodingKey {
-      case id, table, start, leader, replicas, colocation
+      case id, table, start, leader, replicas, colocation, leaf
       case startKey = "start_key"
     }
   }
@@ -36,7 +38,7 @@ extension Cluster {
     request.timeoutMilliseconds = 2000
     let shards = try Cluster.decode(ShardList.self, send(request).body, of: request.path).shards
     // SQL encodes keys differently from the row API.
-    ranges.cuts = shards.dropFirst().filter { $0.startKey == nil }.map { Array($0.start) }
+    ranges.cuts = shards.dropFirst().filter { $0.startKey == nil && $0.leaf == nil }.map { Array($0.start) }
     return ranges
   }
 }

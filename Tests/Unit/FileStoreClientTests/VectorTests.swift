@@ -18,6 +18,19 @@ import Testing
       var path, encoded: String
       var whole: Bool
     }
+    struct PartitionHashVector: Decodable {
+      var types: [String]
+      var path, hash: String
+    }
+    struct PartitionedTable: Decodable {
+      struct Key: Decodable {
+        var path: String
+        var leaf: Int?
+      }
+      var table: String
+      var partitioning: Partitioning
+      var keys: [Key]
+    }
     struct Redirect: Decodable {
       var bounds, boundsAfter: [Data]
       var shard: Routes.RedirectedRange
@@ -44,6 +57,8 @@ import Testing
     var hashes: [Hash]
     var typedKeys: [TypedKey]
     var keyValueKeys: [KeyValueKey]
+    var partitionHashes: [PartitionHashVector]
+    var partitionedTables: [PartitionedTable]
     var redirects: [Redirect]
     var retries: [Retry]
     var errors: [FinalError]
@@ -91,6 +106,47 @@ import Testing
       let encoded = try bytes(vector.encoded)
       #expect(key?.bytes == encoded && key?.isWhole == vector.whole, "\(vector)")
     }
+  }
+
+  @Test func partitionHashesMatch() throws {
+    for vector in vectors.partitionHashes {
+      let parts = Array(vector.path.utf8).split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
+      let values = zip(parts, vector.types).compactMap { part, type in
+        part.withUnsafeBytes(Percent.decode).flatMap { PartitionValue($0, of: type) }
+      }
+      #expect(PartitionHash.hash(of: values) == UInt64(vector.hash, radix: 16), "\(vector)")
+    }
+  }
+
+  @Test func keysHaveTheLeavesThatPostgreSQLChose() {
+    for vector in vectors.partitionedTables {
+      let leaves = vector.keys.map { vector.partitioning.leaf(of: Array($0.path.utf8)) }
+      #expect(leaves == vector.keys.map(\.leaf), "\(vector.table)")
+    }
+  }
+
+  @Test func aSplitLeafHasItsOwnBoundsAndARedirectChangesOnlyTheShardOfItsKey() throws {
+    let five = Data([0x81, 5])
+    let map = Routes.Map(
+      shards: [
+        .init(id: 1, leader: "a", leaf: 0), .init(id: 2, end: five, leader: "b", leaf: 1, leafKeyEncoding: ["int64"]),
+        .init(id: 3, start: five, leader: "a", leaf: 1),
+      ], nodes: ["a", "b"].map { .init(id: $0, address: "https://\($0):1") },
+      partitioning: try #require(vectors.partitionedTables.first { $0.table == "numbers" }).partitioning)
+    var routes = Routes([Endpoint(host: "a", port: 1)])
+    func routings() -> [Routes.Routing] {
+      ["-6", "4", "5", "100"].map { routes.routing(to: "t", shard: routes.shard(of: "t", key: Array($0.utf8))) }
+    }
+    _ = routes.beginMap(of: "t", .zero)
+    routes.take(map, of: "t", requestedAt: .zero)
+    #expect(routings() == [.leader(0), .leader(1), .leader(0), .forwarded])
+    let carved = routes.take(Routes.RedirectedRange(start: Data(), end: Data()), of: "t")
+    #expect(carved == nil)
+    _ = routes.updateLeader("t", shard: 2, leader: "c:1", .zero + .seconds(1))
+    routes.take(map, of: "t", requestedAt: .zero)
+    #expect(routings() == [.leader(0), .leader(1), .leader(2), .forwarded])
+    routes.take(Routes.Map(shards: [.init(leader: "b")], nodes: map.nodes), of: "t", requestedAt: .zero)
+    #expect(routings() == Array(repeating: .leader(1), count: 4))
   }
 
   @Test func theRangeOfARedirectBecomesAShard() {

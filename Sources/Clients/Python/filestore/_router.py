@@ -125,6 +125,8 @@ class Router:
                 return table.refresh_failed(time.monotonic())
             # A map names a failed leader until the election has ended.
             reachable = {name: endpoint for name, endpoint in nodes.items() if endpoint not in self.nodes.avoided}
+            if "partitioning" in listing:
+                return table.install_partitions(listing["partitioning"], listing["shards"], reachable, requested_at)
             table.install(listing["shards"], reachable, requested_at)
             # It is fetched before the table has several shards, so that the range of a 421 can be used at once.
             if table.encoding is None:

@@ -2,12 +2,14 @@
 
 import base64
 import bisect
+import itertools
 import math
 from dataclasses import dataclass, replace
 from typing import Any
 
 from ._configuration import Endpoint
 from ._keys import KeyEncoding
+from ._partitions import Partitioning
 
 MAP_LIFETIME = 30.0
 SUSPECT_MAP_LIFETIME = 0.1
@@ -48,17 +50,22 @@ class Shard:
 
 
 class TableRoutes:
-    """The shards of one table. They cover all keys, in order."""
+    """The shards of one table. They cover all keys, in order. A partitioned table has such routes for each leaf instead."""
 
     def __init__(self) -> None:
         self.shards = [Shard(b"")]
         self.encoding: KeyEncoding | None = None
+        self.partitioning: Partitioning | None = None
+        self._leaves: dict[int | None, TableRoutes] = {}
         self._first_id: int | None = None
         self._map_requested_at = -math.inf
         self._is_suspect = False
 
     def shard_of(self, key: Any) -> Shard | None:
         """Returns the shard of a key in its JSON form, or None if that cannot be determined."""
+        if self.partitioning:
+            leaf = self._leaves.get(self.partitioning.leaf_of(key))
+            return leaf.shard_of(key) if leaf else None
         if len(self.shards) == 1:
             return self.shards[0]
         found = self.encoding.encode(key) if self.encoding and key is not None else None
@@ -70,6 +77,9 @@ class TableRoutes:
 
     def redirect(self, key: Any, leader: Endpoint, bounds: dict[str, Any] | None, now: float) -> None:
         """Records a 421. Without `bounds`, which is its member `shard`, it applies to the cached shard of the key."""
+        if self.partitioning:
+            # The range may be one of a leaf that the map lacks.
+            bounds = None
         shard = self._carve(base64.b64decode(bounds["start"]), base64.b64decode(bounds["end"])) if bounds else None
         shard = shard or self.shard_of(key)
         if shard and shard.leader != leader:
@@ -82,11 +92,13 @@ class TableRoutes:
     def set_lane(self, key: Any, leader: Endpoint, lane: int) -> None:
         shard = self.shard_of(key)
         if shard and shard.leader == leader:
+            # The key may have moved to another shard of the same node.
+            self._is_suspect |= shard.lane not in (None, lane)
             shard.lane = lane
 
     def forget_leader(self, leader: Endpoint, now: float) -> None:
         """Makes the next request for each shard of a failed node ask another node for the leader."""
-        for shard in self.shards:
+        for shard in itertools.chain(self.shards, *(leaf.shards for leaf in self._leaves.values())):
             if shard.leader == leader:
                 self._is_suspect = True
                 shard.leader = None
@@ -107,6 +119,8 @@ class TableRoutes:
 
     def install(self, listed: list[dict[str, Any]], nodes: dict[str, Endpoint], requested_at: float) -> None:
         """Installs the `shards` of a map. A leader that a response has named since the request may be newer, and is kept."""
+        self.partitioning = None
+        self._leaves = {}
         known = dict(zip(self._ranges(), self.shards))
         shards = []
         for entry in listed:
@@ -121,6 +135,22 @@ class TableRoutes:
             self.encoding = None
         if "key_encoding" in listed[0]:
             self.encoding = KeyEncoding.of_shard_map(listed[0]["key_encoding"])
+
+    def install_partitions(
+        self, partitioning: dict[str, Any], listed: list[dict[str, Any]], nodes: dict[str, Endpoint], requested_at: float
+    ) -> None:
+        """Like `install`, for a map with the member `partitioning`."""
+        if self.partitioning is None or self.partitioning.description != partitioning:
+            self.partitioning = Partitioning(partitioning)
+            self.shards = [Shard(b"")]
+            self._first_id = None
+            self._leaves = {}
+        for number, group in itertools.groupby(listed, lambda entry: entry["leaf"]):
+            entries = list(group)
+            leaf = self._leaves.setdefault(number, TableRoutes())
+            leaf.install(entries, nodes, requested_at)
+            if "leaf_key_encoding" in entries[0]:
+                leaf.encoding = KeyEncoding.of_shard_map(entries[0]["leaf_key_encoding"])
 
     def _position(self, encoded: bytes) -> int:
         return bisect.bisect_right(self.shards, encoded, key=lambda shard: shard.start) - 1

@@ -31,6 +31,17 @@ package final class ReplyRenderer {
     return shardsJSON(of: lane.catalog.table(named: name).map { [$0] } ?? [])
   }
 
+  /// Lists the shards of the stored tables that hold a partitioned table's rows, each with its table's position in `leaves`.
+  /// `partitioning` is JSON, which the listing includes.
+  package func knownShardsJSON(leaves: [String], partitioning: [UInt8]) -> [UInt8] {
+    let shards = leaves.enumerated().flatMap { (leaf: Int, name: String) -> [[UInt8]] in
+      lane.catalog.table(named: name).map { shardsJSON(in: $0, leaf: leaf) } ?? []
+    }
+    var json = listing(of: shards)
+    json.add("partitioning", json: partitioning)
+    return json.finish()
+  }
+
   /// How long after a restart or a new shard a listing waits to learn the replicas of shards that other nodes hold.
   private static let membersTimeout = Nanoseconds.seconds(3)
 
@@ -51,10 +62,15 @@ package final class ReplyRenderer {
   }
 
   private func shardsJSON(of tables: [Table]) -> [UInt8] {
+    var json = listing(of: tables.flatMap { shardsJSON(in: $0, leaf: nil) })
+    return json.finish()
+  }
+
+  private func listing(of shards: [[UInt8]]) -> JSONObjectWriter {
     var json = JSONObjectWriter()
     // The version of the last catalog change. A listing with a lower epoch may be out of date.
     json.add("epoch", lane.system.latestVersion.rawValue)
-    json.add("shards", tables.flatMap(shardsJSON(in:)))
+    json.add("shards", shards)
     json.add(
       "nodes",
       peerSet.nodeDirectory.addresses.map { node, address in
@@ -63,18 +79,19 @@ package final class ReplyRenderer {
         json.add("address", "\(lane.settings.scheme)://\(address)")
         return json.finish()
       })
-    return json.finish()
+    return json
   }
 
-  private func shardsJSON(in table: Table) -> [[UInt8]] {
-    guard !table.id.isSystem else { return [shardJSON(lane.system.shard, ShardSpan(), table)] }
-    return lane.catalog.servingShards(of: table.id).map { shardJSON($0.id, $0.span, table) }
+  private func shardsJSON(in table: Table, leaf: Int?) -> [[UInt8]] {
+    guard !table.id.isSystem else { return [shardJSON(lane.system.shard, ShardSpan(), table, leaf: nil)] }
+    return lane.catalog.servingShards(of: table.id).map { shardJSON($0.id, $0.span, table, leaf: leaf) }
   }
 
-  private func shardJSON(_ shard: ShardID, _ span: ShardSpan, _ table: Table) -> [UInt8] {
+  private func shardJSON(_ shard: ShardID, _ span: ShardSpan, _ table: Table, leaf: Int?) -> [UInt8] {
     var json = JSONObjectWriter()
     json.add("id", shard.rawValue)
     json.add("table", table.name)
+    if let leaf { json.add("leaf", UInt64(leaf)) }
     json.add("start", ShardSpan.text(span.start))
     json.add("end", ShardSpan.text(span.end))
     json.add("leader", replicaSet.replica(shard)?.leaderName)

@@ -16,6 +16,7 @@ struct DiagnosticsRenderer {
   let relayedNodes: [NodeID]
   let rejections: (cloned: [NodeID], outdated: [NodeID])
   let load: KeySampler.Measurement
+  let activity: ShardActivity
 
   func add(to json: inout JSONObjectWriter, includesKeys: Bool) {
     // What concerns the whole node comes from one lane.
@@ -25,6 +26,7 @@ struct DiagnosticsRenderer {
     json.add("members", isFirstLane ? members : [])
     json.add("shards", busiestShards)
     json.add("load", json: loadJSON)
+    if let saturation { json.add("saturated_lanes", [saturation]) }
     workload.add(to: &json)
     if isFirstLane, let warning = lane.catalog.capacity.warning { json.add("table_limit", warning) }
     guard includesKeys else { return }
@@ -64,6 +66,21 @@ struct DiagnosticsRenderer {
       json.add("load", UInt64(replica.place.load))
       return json.finish()
     }
+  }
+
+  /// Nil unless one shard saturates this lane. The scheduler relieves a lane that several shards saturate by moving one of them.
+  private var saturation: [UInt8]? {
+    guard activity.utilization.isSaturated(for: lane.settings.placement.saturatedFor, at: lane.now),
+      let busiest = replicaSet.replicas.filter({ $0.isLeader && $0 !== lane.system }).max(by: {
+        $0.place.load < $1.place.load
+      }), busiest.place.load > 0, activity.hasMostLoad(busiest)
+    else { return nil }
+    let hasSpareLane = peerSet.peers.contains { $0.hasSpareCapacity && !$0.isDegraded && peerSet.isHeard($0.node) }
+    var json = JSONObjectWriter()
+    json.add("lane", UInt64(lane.settings.me.node.lane.rawValue))
+    json.add("shard", busiest.shard.rawValue)
+    json.add("has_spare_lane", json: Array("\(hasSpareLane)".utf8))
+    return json.finish()
   }
 
   private var loadJSON: [UInt8] {

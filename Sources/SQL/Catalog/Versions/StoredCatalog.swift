@@ -231,6 +231,10 @@ package final class StoredCatalog: Sendable {
 
   package func schema(_ oid: OID) -> SchemaDescriptor? { index[oid]?.schema }
 
+  package func relation(named name: String, inSchema schemaName: String) -> Relation? {
+    schema(named: schemaName).flatMap { relation(named: name, in: $0.oid) }
+  }
+
   func schema(named name: String) -> SchemaDescriptor? {
     for object in index.candidates(for: ObjectName(schema: name)) {
       if let schema = object.schema, schema.name == name { return schema }

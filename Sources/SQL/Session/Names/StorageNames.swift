@@ -213,16 +213,31 @@ package final class StorageNames {
 
   /// Returns the stored table of a table or an index. `text` is a plain name in `scope`, or else a `RelationName`.
   package func storage(named text: String, in scope: TableScope) -> String? {
-    let defaults = [scope.database ?? DatabaseDescriptor.standard.name, scope.schema ?? SchemaDescriptor.standard.name]
-    for parts in [[text], RelationName(parsing: text).parts] where parts.count <= 3 {
-      let full = Array(defaults.prefix(3 - parts.count)) + parts
-      guard let database = catalog(of: .standard).database(named: full[0]) else { continue }
-      if full[1] == Self.ownSchema {
-        let own = StorageName.prefix + (database.token.map { $0 + "." } ?? "") + full[2]
+    for (database, schema, name) in readings(of: text, in: scope) {
+      if schema == Self.ownSchema {
+        let own = StorageName.prefix + (database.token.map { $0 + "." } ?? "") + name
         if engine.directory.table(named: own) != nil { return own }
       }
-      if let storage = catalog(of: database).storage(of: full[2], inSchema: full[1]) { return storage }
+      if let storage = catalog(of: database).storage(of: name, inSchema: schema) { return storage }
     }
     return nil
+  }
+
+  /// Returns the table that `text` names, as in `storage(named:in:)`, if it is partitioned.
+  package func partitionedTable(named text: String, in scope: TableScope) -> (TableDescriptor, DatabaseDescriptor)? {
+    for (database, schema, name) in readings(of: text, in: scope) {
+      guard let relation = catalog(of: database).relation(named: name, inSchema: schema) else { continue }
+      guard case .table(let table) = relation, table.isPartitioned else { return nil }
+      return (table, database)
+    }
+    return nil
+  }
+
+  private func readings(of text: String, in scope: TableScope) -> [(DatabaseDescriptor, schema: String, name: String)] {
+    let defaults = [scope.database ?? DatabaseDescriptor.standard.name, scope.schema ?? SchemaDescriptor.standard.name]
+    return [[text], RelationName(parsing: text).parts].filter { $0.count <= 3 }.compactMap { parts in
+      let full = Array(defaults.prefix(3 - parts.count)) + parts
+      return catalog(of: .standard).database(named: full[0]).map { ($0, full[1], full[2]) }
+    }
   }
 }

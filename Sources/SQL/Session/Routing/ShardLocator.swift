@@ -17,9 +17,7 @@ package struct ShardLocator {
   package func showsShards(of table: TableDescriptor, in database: DatabaseDescriptor, to principal: Principal) -> Bool
   {
     if showsKeys(of: table, in: database, to: principal) { return true }
-    let object = Securable(.table(table), in: database)
-    return principal.meets(TableGate.connection(to: database)) && !principal.privileges(onAnyColumnOf: object).isEmpty
-      && hasNoKeyAsBound(table.storage)
+    return mayUse(table, in: database, as: principal) && hasNoKeyAsBound(table.storage)
   }
 
   /// Like `showsShards(of:in:to:)`, for typed storage that has no descriptor.
@@ -36,7 +34,13 @@ package struct ShardLocator {
       && principal.policies(of: table, in: database.oid) == nil
   }
 
-  private func hasNoKeyAsBound(_ storage: String) -> Bool {
+  /// Returns whether a role has any privilege on a table or one of its columns.
+  package func mayUse(_ table: TableDescriptor, in database: DatabaseDescriptor, as principal: Principal) -> Bool {
+    principal.meets(TableGate.connection(to: database))
+      && !principal.privileges(onAnyColumnOf: Securable(.table(table), in: database)).isEmpty
+  }
+
+  package func hasNoKeyAsBound(_ storage: String) -> Bool {
     node.directory.table(named: storage).flatMap { stored in onLane { $0.isSplitAtKey(stored) } } == false
   }
 

@@ -22,6 +22,9 @@ final class NameService {
   private let authorizer: RequestAuthorizer
   private let submitter: RequestSubmitter
 
+  private static let partitionedTable = Problem(
+    .invalidArgument, "A partitioned table has no shards of its own. Name one of its partitions.")
+
   init(
     node: Node, clock: TurnClock, translator: any NameTranslator, lanes: Lanes, connections: ConnectionTable,
     authorizer: RequestAuthorizer, submitter: RequestSubmitter
@@ -71,23 +74,35 @@ final class NameService {
     let request = PendingRequest(handle, of: connection, at: view.startedAt)
     let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
     let deadline = clock.now + timeout
-    resolve(argument, timeout: timeout) { [unowned self] reply in
-      guard reply.problem == nil else { return lanes.respond(reply, to: request) }
+    resolve(argument, timeout: timeout) { [unowned self] result in
+      let text: String
+      switch result {
+      case .failure(let problem): return lanes.respond(Reply(problem), to: request)
+      case .success(.text(let resolved)): text = resolved
+      case .success(.partitions(let leaves, let partitioning)):
+        guard case .listShards = operation else { return lanes.respond(Reply(Self.partitionedTable), to: request) }
+        var listing = request
+        listing.reportsTables = true
+        let body = node.knownShardsJSON(leaves: leaves, partitioning: partitioning)
+        return lanes.respond(Reply(outcome: .result, body: body), to: listing)
+      }
       guard !connection.isEnding, let view = session.request(handle) else { return }
       Array(String(max(1, (deadline - clock.now).wholeMilliseconds)).utf8).withBytes { timeLeft in
         var head = RequestHead(view)
         head.timeout = timeLeft
-        submitter.submit(operation.with(String(utf8: reply.body)), head, view.startedAt, handle, connection, session)
+        submitter.submit(operation.with(text), head, view.startedAt, handle, connection, session)
       }
       if view.hasResponse { connection.calls[handle.rawValue] = nil }
       connections.markDirty(connection)
     }
   }
 
-  /// Calls `done` once, now or in a later turn, with a problem or with the text for the node as the body.
-  func resolve(_ argument: TableArgument, timeout: Nanoseconds, then done: @escaping (Reply) -> Void) {
+  /// Calls `done` once, now or in a later turn.
+  func resolve(
+    _ argument: TableArgument, timeout: Nanoseconds, then done: @escaping (Result<ResolvedArgument, Problem>) -> Void
+  ) {
     guard !translator.resolve(argument, timeout: timeout, then: done) else { return }
-    done(Reply(.overloaded("too many names of tables are being resolved")))
+    done(.failure(.overloaded("too many names of tables are being resolved")))
   }
 
   /// Whether a name means the stored table of that name. Behind a fence against all calls, its table may have been renamed.

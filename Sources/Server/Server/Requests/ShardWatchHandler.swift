@@ -90,9 +90,9 @@ final class ShardWatchHandler {
       let argument = names.argument(of: .listShards(table: table), view, connection),
       case .restrictedTable = argument
     else { return begin(of: table, for: claimant, timeout: timeout, handle, connection, session) }
-    names.resolve(argument, timeout: timeout) { [unowned self] reply in
+    names.resolve(argument, timeout: timeout) { [unowned self] result in
       guard !connection.isEnding, session.request(handle) != nil else { return }
-      if let problem = reply.problem {
+      if case .failure(let problem) = result {
         replies.respond(problem, to: handle, session)
       } else {
         begin(of: table, for: claimant, timeout: timeout, handle, connection, session)

@@ -9,8 +9,8 @@ import FSPrimitives
 final class WatchedTable {
   private let node: Node
   private let names: NameService
-  /// Empty while there is no such table.
-  private var storage = ""
+  /// An empty name while there is no such table.
+  private var storage = ResolvedArgument.text("")
   private var generation: UInt64 = 0
   /// The node's list from which `list` was translated.
   private var storedList: [UInt8] = []
@@ -33,12 +33,11 @@ final class WatchedTable {
   func update(_ argument: TableArgument, at now: Instant) {
     guard !isUpdating else { return }
     let hasNewRoutes = exchange(&generation, with: node.routesGeneration) != node.routesGeneration
-    guard now >= nextResolution || hasNewRoutes && node.knownShardsJSON(table: storage) != storedList else { return }
+    guard now >= nextResolution || hasNewRoutes && currentList != storedList else { return }
     nextResolution = now + Self.resolutionInterval
     isUpdating = true
-    names.resolve(argument, timeout: Self.resolutionInterval) { [self] reply in
-      guard accept(reply, to: argument), case let current = node.knownShardsJSON(table: storage), current != storedList
-      else {
+    names.resolve(argument, timeout: Self.resolutionInterval) { [self] result in
+      guard accept(result, for: argument), case let current = currentList, current != storedList else {
         isUpdating = false
         return
       }
@@ -50,13 +49,20 @@ final class WatchedTable {
     }
   }
 
+  private var currentList: [UInt8] {
+    switch storage {
+    case .text(let name): node.knownShardsJSON(table: name)
+    case .partitions(let leaves, let partitioning): node.knownShardsJSON(leaves: leaves, partitioning: partitioning)
+    }
+  }
+
   /// Returns whether the shards of `storage` may be shown.
-  private func accept(_ reply: Reply, to argument: TableArgument) -> Bool {
-    switch reply.problem?.code {
-    case nil: storage = String(decoding: reply.body, as: UTF8.self)
-    case .tableNotFound?: storage = ""
-    case .forbidden?: denial = reply.problem
-    default: if case .restrictedTable = argument { return false }
+  private func accept(_ result: Result<ResolvedArgument, Problem>, for argument: TableArgument) -> Bool {
+    switch result {
+    case .success(let resolved): storage = resolved
+    case .failure(let problem) where problem.code == .tableNotFound: storage = .text("")
+    case .failure(let problem) where problem.code == .forbidden: denial = problem
+    case .failure: if case .restrictedTable = argument { return false }
     }
     return denial == nil
   }

@@ -25,11 +25,20 @@ package enum TableArgument: Sendable {
   case key(String, ShardID)
 }
 
+/// What a `TableArgument` stands for.
+package enum ResolvedArgument: Sendable {
+  /// The name or the key to pass to the node.
+  case text(String)
+  /// A partitioned table: the stored tables of its leaves, and the JSON that tells clients which leaf has a key.
+  case partitions(leaves: [String], partitioning: [UInt8])
+}
+
 /// Translates between SQL's names and keys and the stored ones.
 package protocol NameTranslator: AnyObject {
-  /// Passes a problem to `done`, or a reply whose body is the text for the node. Returns false, and never calls `done`, if too
-  /// many translations are in progress.
-  func resolve(_ argument: TableArgument, timeout: Nanoseconds, then done: @escaping (Reply) -> Void) -> Bool
+  /// Returns false, and never calls `done`, if too many translations are in progress.
+  func resolve(
+    _ argument: TableArgument, timeout: Nanoseconds, then done: @escaping (Result<ResolvedArgument, Problem>) -> Void
+  ) -> Bool
   /// Whether `translate` may change a report in JSON.
   func mentionsStorage(_ report: [UInt8]) -> Bool
   /// Calls `done` once, now or in a later turn.

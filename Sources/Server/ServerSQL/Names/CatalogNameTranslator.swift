@@ -12,6 +12,11 @@ import FSTables
 
 /// Translates names and keys with SQL's catalog, which it reads in a fiber (Docs/Decisions/0120).
 final class CatalogNameTranslator: NameTranslator {
+  /// Carries a result from a fiber to the lane.
+  private final class Resolution: Sendable {
+    let value = SessionMutex(ResolvedArgument.text(""))
+  }
+
   private static let fibersMax = 64
 
   private let node: Node
@@ -36,15 +41,21 @@ final class CatalogNameTranslator: NameTranslator {
     return hasStarted
   }
 
-  func resolve(_ argument: TableArgument, timeout: Nanoseconds, then done: @escaping (Reply) -> Void) -> Bool {
+  func resolve(
+    _ argument: TableArgument, timeout: Nanoseconds, then done: @escaping (Result<ResolvedArgument, Problem>) -> Void
+  ) -> Bool {
     // Any role can make such a request, and must leave fibers for the operators.
     if case .restrictedTable = argument, fiberCount >= Self.fibersMax * 3 / 4 { return false }
+    let resolution = Resolution()
     return run { session in
       do throws(Problem) {
-        return Reply(outcome: .result, body: Array(try argument.resolve(session, timeout: timeout).utf8))
+        let resolved = try argument.resolve(session, timeout: timeout)
+        resolution.value.withLock { $0 = resolved }
+        return Reply(outcome: .done)
       } catch { return Reply(error) }
-    } then: {
-      done($0)
+    } then: { reply in
+      if let problem = reply.problem { return done(.failure(problem)) }
+      done(.success(resolution.value.withLock { $0 }))
     }
   }
 
@@ -92,16 +103,40 @@ extension TableArgument {
     return storage ?? (scope == nil && names.relation(storedIn: name) == nil ? name : nil)
   }
 
-  /// Returns the text to pass to the node.
-  fileprivate func resolve(_ session: SessionState, timeout: Nanoseconds) throws(Problem) -> String {
+  /// Describes the partitions that a role may know, or all of them without a `principal`. Returns nil if it may know none.
+  private static func partitions(
+    of table: TableDescriptor, in database: DatabaseDescriptor, for principal: Principal?, _ names: StorageNames,
+    _ session: SessionState
+  ) -> ResolvedArgument? {
+    session.leaveLane()
+    let locator = ShardLocator(session.node)
+    var description = PartitionDescription(names.catalog(of: database))
+    if let principal, !locator.showsKeys(of: table, in: database, to: principal) {
+      guard locator.mayUse(table, in: database, as: principal) else { return nil }
+      description.restrict(toLeavesWhere: locator.hasNoKeyAsBound)
+    }
+    let partitioning = description.describe(table)
+    guard principal == nil || !description.leaves.isEmpty else { return nil }
+    return .partitions(leaves: description.leaves, partitioning: partitioning)
+  }
+
+  fileprivate func resolve(_ session: SessionState, timeout: Nanoseconds) throws(Problem) -> ResolvedArgument {
     let names = StorageNames(refreshingIn: session, timeout: timeout)
     switch self {
     case .table(let name, let scope):
-      if let storage = try Self.storage(named: name, in: scope, names) { return storage }
+      let storage = try Self.storage(named: name, in: scope, names)
+      if let (table, database) = names.partitionedTable(named: name, in: scope ?? TableScope()) {
+        // The partitions may just have been created through another node.
+        session.node.startStatementTimer(timeout: timeout)
+        guard (try? session.node.perform(.refreshDirectory)) != nil else { throw Self.unavailable }
+        if let found = Self.partitions(of: table, in: database, for: nil, names, session) { return found }
+      }
+      if let storage { return .text(storage) }
       throw Problem(.tableNotFound, "There is no table \(name) in this schema. GET /v1/tables lists the tables.")
     case .restrictedTable(let name, let scope, let user):
       let storage = try Self.storage(named: name, in: scope, names)
       let relation = storage.flatMap(names.relation(storedIn:))
+      let partitioned = names.partitionedTable(named: name, in: scope ?? TableScope())
       session.node.startStatementTimer(timeout: timeout)
       session.identity.begin(.system(as: user))
       guard (try? session.node.perform(.refreshDirectory)) != nil, let policy = try? session.access.currentPolicy()
@@ -110,10 +145,14 @@ extension TableArgument {
       }
       let principal = Principal(user, in: policy)
       let locator = ShardLocator(session.node)
-      let isShown = relation.map {
-        $0.table.storage == storage && locator.showsShards(of: $0.table, in: $0.database, to: principal)
+      if let (table, database) = partitioned {
+        if let found = Self.partitions(of: table, in: database, for: principal, names, session) { return found }
+      } else if let storage {
+        let isShown = relation.map {
+          $0.table.storage == storage && locator.showsShards(of: $0.table, in: $0.database, to: principal)
+        }
+        if isShown ?? locator.showsShards(ofTypedStorage: storage, to: principal) { return .text(storage) }
       }
-      if let storage, isShown ?? locator.showsShards(ofTypedStorage: storage, to: principal) { return storage }
       session.access.audit(SQLError(.insufficientPrivilege, "permission denied for the shards of table \(name)"))
       throw Problem(
         .forbidden,
@@ -122,14 +161,14 @@ extension TableArgument {
     case .key(let path, let shard):
       session.node.startStatementTimer(timeout: timeout)
       guard let catalog = try? session.node.readRetention() else { throw Self.unavailable }
-      guard let storage = catalog.tableName(of: shard), StorageName.isStored(storage) else { return path }
+      guard let storage = catalog.tableName(of: shard), StorageName.isStored(storage) else { return .text(path) }
       let relation = names.relation(storedIn: storage)
       guard names.isCurrent else { throw Self.unavailable }
       guard let relation else {
         throw Problem(.invalidArgument, "The shards of \(names.name(of: storage)) are only split automatically.")
       }
-      guard relation.table.typedStorage == nil || relation.table.storage != storage else { return path }
-      return String(utf8: Base64.url.encode(try relation.key(path: path, session)))
+      guard relation.table.typedStorage == nil || relation.table.storage != storage else { return .text(path) }
+      return .text(String(utf8: Base64.url.encode(try relation.key(path: path, session))))
     }
   }
 }

@@ -56,7 +56,9 @@ struct ReportTranslator {
       guard !bound.isEmpty, object.member("start") == .string("") else { return shown }
       // The first shard of a split table tells clients how to compare keys with the bounds.
       let encoding = names.relation(storedIn: object.table)?.keyEncoding ?? []
-      return shown + [JSONValue.Member(name: "key_encoding", value: .array(encoding.map(JSONValue.string)))]
+      // A client of release 1.2 would apply the `key_encoding` of the first leaf to the shards of all leaves.
+      let name = object.member("leaf") == .null ? "key_encoding" : "leaf_key_encoding"
+      return shown + [JSONValue.Member(name: name, value: .array(encoding.map(JSONValue.string)))]
     // It only joins the reports of different nodes.
     case "object": return [text(StorageName.isStored(value) ? String(withText(value) { stableHash($0) }) : value)]
     case "reason", "waits_for", "note", "problem", "failure": return [text(names.translate(sentence: value))]
