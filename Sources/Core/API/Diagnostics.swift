@@ -32,6 +32,8 @@ package struct DiagnosticRequest: Equatable, Sendable {
     package static let resetUsage = Kind(12)
     /// SQL's transactions that have an ID, as `TransactionRegistry.report` describes.
     package static let transactionIDs = Kind(20)
+    /// The sampled values of partition keys, as `TenantSample.rows` describes. They are row data.
+    package static let tenants = Kind(34)
   }
 
   /// With a node, the reply is that node's, or `not-ready` if it cannot be reached. With nil, all nodes are asked, and the

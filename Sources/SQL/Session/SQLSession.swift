@@ -62,7 +62,8 @@
 // - Monitoring/: statement statistics, slow statements, sessions' activity and spans.
 // - Names/: translates between the names of stored tables and the names that users know.
 // - Notifications/: LISTEN and NOTIFY.
-// - Routing/: finds the leaders of a table for clients that route their own calls.
+// - Routing/: finds the leaders of a table, and describes its partitions, for clients that route their own calls.
+// - Tenants/: samples the partition keys that sessions use.
 // - ReplicaCounts/: changes the numbers of replicas in the access policy, and copies them to the system shard.
 // - Parameters/: the units of parameters, a session's defaults, and PostgreSQL's tuning parameters.
 // - Partitions/: the marks of rows that have moved to another partition.

@@ -25,6 +25,7 @@ package struct Finding: Encodable, Equatable {
     case nearLimit = "near-limit"
     case reachedShare = "reached-share"
     case hotKey = "hot-key"
+    case saturatedLane = "saturated-lane"
     case tableLimit = "table-limit"
     case latency
     case stall

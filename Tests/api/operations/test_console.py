@@ -228,6 +228,15 @@ class Pages(SignedIn):
         browser.wait_for("td", "apart, people")
         self.assertEqual([count for text, count in zip(browser.texts("td:first-child"), browser.texts("td:nth-child(5)")) if "apart, people" in text], ["1"])
 
+    def test_a_shard_shows_its_busiest_tenants(self):
+        sql("create table visits (tenant text primary key) partition by hash (tenant)")
+        self.addCleanup(sql, "drop table visits")
+        sql("create table visits_0 partition of visits for values with (modulus 1, remainder 0)")
+        sql("do $$ begin for i in 1..1000 loop delete from visits where tenant = 'acme'; end loop; end $$")
+        shard = cluster.call("GET", "/v1/shards?table=visits").json["shards"][0]["id"]
+        browser.open(f"shards/{shard}", f"Shard {shard}")
+        browser.wait_for("td", "acme")
+
     def test_a_table_is_sorted_and_filtered_by_keyboard(self):
         browser.open("nodes", "Nodes")
         browser.tab_to("th button", "Node")

@@ -1,6 +1,6 @@
 // The map and the list of shards, and the details of one.
 
-import { get } from "../lib/api.js";
+import { get, query } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
 import { describeShards, shardState } from "../lib/shards.js";
@@ -122,7 +122,32 @@ function shardMap() {
   };
 }
 
-function shardDetails(id) {
+/** Returns a function that shows the busiest tenants of a shard, if the user may see any. */
+function tenantCard(load) {
+  // The rest of the page does not need SQL.
+  const tenants = load(() => query("select * from pg_catalog.fs_busiest_tenants").catch(() => []), 5000);
+  const table = new Table({
+    label: "Busiest tenants",
+    key: (one) => one.tenant,
+    sortBy: "Calls",
+    descending: true,
+    columns: [
+      { title: "Tenant", value: (one) => one.tenant },
+      { title: "Calls", value: (one) => one.calls_per_second, format: format.rate },
+      { title: "Share", value: (one) => one.share, format: format.percent },
+      { title: "Busiest table", value: (one) => one.table_name },
+    ],
+  });
+  return (shard) => {
+    const isInShard = (one) =>
+      one.colocation_group ? one.colocation_group === shard.group : shard.tables.includes(one.partition_name);
+    const rows = (tenants.value ?? []).filter(isInShard);
+    return rows.length > 0 && card({ title: "Busiest tenants", flush: true }, table.view(rows));
+  };
+}
+
+function shardDetails(id, load) {
+  const tenants = tenantCard(load);
   const replicas = new Table({
     label: "Replicas",
     key: (replica) => replica.node,
@@ -154,6 +179,7 @@ function shardDetails(id) {
         ["Load", format.rate(shard.load)],
       ]),
       card({ title: "Replicas", flush: true }, replicas.view(shard.replicas)),
+      tenants(shard),
       card(
         { title: shard.group ? `Tables and indexes of the group ${shard.group}` : "Tables and indexes" },
         shard.names.map((name, index) => h("span.chip", { title: shard.tables[index] }, name)),
@@ -172,7 +198,7 @@ function shardList() {
 
 export function shardsPage({ monitor, load, parameters: [id] }) {
   const list = load(() => get("/v1/shards"), 4000);
-  const content = id ? shardDetails(id) : shardList();
+  const content = id ? shardDetails(id, load) : shardList();
   const view = () => loaded([list, monitor.nodes], (shards, nodes) => content(describeShards(shards, nodes), nodes));
   return { title: id ? `Shard ${id}` : undefined, view };
 }

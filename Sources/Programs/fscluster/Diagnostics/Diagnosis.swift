@@ -19,6 +19,7 @@ struct Diagnosis {
   var thresholds = Thresholds()
   /// What `fscluster status` would show. Nil if no node knows a leader.
   var cluster: ClusterInfo?
+  var saturatedGroups: [SaturatedGroup] = []
 
   var report: DoctorReport {
     let applications = ApplicationRules(survey: after, thresholds: thresholds)
@@ -31,7 +32,7 @@ struct Diagnosis {
     for node in after.reports {
       all += NodeRules(before: before[node.node], report: node).findings
     }
-    all += standby + authorities + applications.findings
+    all += standby + authorities + applications.findings + saturatedGroups.map(\.finding)
     return DoctorReport(
       examined: after.reports.map(\.node),
       findings: all.filter { $0.severity == .critical } + all.filter { $0.severity != .critical })

@@ -11,7 +11,7 @@ struct DoctorCommand: ParsableCommand {
       if it has findings, and with 1 if no node responds. To check replication, run it on the standby.
       """)
 
-  @Flag(help: "Name the keys of hot and locked rows. They are row data.") var keys = false
+  @Flag(help: "Name the keys of hot and locked rows, and busy tenants. They are row data.") var keys = false
   @OptionGroup var limits: DoctorOptions
   @Flag(help: "Print the findings as JSON.") var json = false
   @OptionGroup var connection: ConnectionOptions
@@ -50,7 +50,9 @@ struct DoctorOptions: ParsableArguments {
     let before = try surveyor.survey()
     sleep(Self.pauseSeconds)
     let after = try surveyor.survey(query: query)
-    return Diagnosis(before: before, after: after, thresholds: thresholds, cluster: surveyor.clusterInfo(from: after))
+    return Diagnosis(
+      before: before, after: after, thresholds: thresholds, cluster: surveyor.clusterInfo(from: after),
+      saturatedGroups: surveyor.saturatedGroups(in: after))
   }
 
   static func seconds(_ text: String, _ option: String) throws(CommandError) -> UInt64 {

@@ -51,6 +51,14 @@ struct NodeDiagnostics: Decodable {
     var rows: [Entry]
   }
 
+  /// A lane that has long been busy, mostly with one shard that it leads.
+  struct SaturatedLane: Decodable {
+    var lane: Int
+    var shard: UInt64
+    /// Whether another lane of the cluster could take work.
+    var hasSpareLane: Bool
+  }
+
   /// The keys of `load.rows`, in the same order.
   struct Keys: Decodable {
     var rows: [String]
@@ -95,6 +103,7 @@ struct NodeDiagnostics: Decodable {
   var members: [Member]
   var shards: [Shard]
   var load: Load
+  var saturatedLanes: [SaturatedLane]?
   /// Set if the number of tables is near a limit.
   var tableLimit: String?
   var standby: LinkReport?

@@ -104,6 +104,8 @@ final class NodeSurveyor {
     return try? Cluster.decode(ClusterInfo.self, response.body, of: "/v1/cluster")
   }
 
+  func saturatedGroups(in survey: Survey) -> [SaturatedGroup] { SaturatedGroup.all(in: survey, cluster) }
+
   private static func report(_ outcome: Outcome) -> NodeDiagnostics? {
     guard case .success(let response) = outcome, response.isSuccess else { return nil }
     return try? JSONDecoder.decodeSnakeCase(NodeDiagnostics.self, response.body)

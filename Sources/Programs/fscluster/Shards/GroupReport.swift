@@ -29,11 +29,13 @@ struct GroupReport: Encodable {
   private(set) var groups: [Group] = []
   /// The most frequent first. Nil if they could not be queried.
   let crossingStatements: [Statement]?
+  let busiestTenants: [BusyTenant]
 
   private static let tablesShown = 4
   private static let queryCharactersMax = 100
 
-  init(_ shards: [ShardLine], crossing statements: [Statement]?) {
+  init(_ shards: [ShardLine], crossing statements: [Statement]?, tenants: [BusyTenant] = []) {
+    busiestTenants = tenants
     crossingStatements = statements
     let byShard = Dictionary(grouping: shards.filter { $0.colocation != nil }, by: \.id)
     for id in byShard.keys.sorted() {

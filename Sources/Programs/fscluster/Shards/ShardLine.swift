@@ -53,6 +53,26 @@ struct ShardLine: Encodable {
   /// Returns whether `node` has a replica, or true if the shard's replicas are unknown.
   func mayHaveReplica(on node: String) -> Bool { replicas?.contains { $0.node == node } ?? true }
 
+  /// Whether no table uses the storage: it is kept for reads of the past, awaits removal, or is still being built.
+  var isUnused: Bool { table.hasSuffix(" (not in use)") }
+
+  /// Returns a sentence about the unused storage among `shards`, or nil if there is none.
+  static func summary(ofUnusedIn shards: [ShardLine]) -> String? {
+    let unused = shards.filter(\.isUnused)
+    guard !unused.isEmpty else { return nil }
+    let used = Set(shards.filter { !$0.isUnused }.map(\.id))
+    let others = Dictionary(unused.filter { !used.contains($0.id) }.map { ($0.id, $0.bytes ?? 0) }) { first, _ in first
+    }
+    var text =
+      "Not listed: \(Pretty.count(unused.count, "line")) for storage that is not in use, such as dropped tables that "
+    text += "are kept for reads of the past."
+    if !others.isEmpty {
+      text +=
+        " It fills \(Pretty.count(others.count, "further shard")) with \(Pretty.bytes(others.values.reduce(0, +)))."
+    }
+    return text + " Add --all to see it."
+  }
+
   static func table(_ shards: [ShardLine]) -> [String] {
     let head = ["shard", "table", "start", "leader", "replicas", "bytes", "requests/s", "note"]
     return Pretty.table([head] + shards.map(\.cells), right: [0, 5, 6])

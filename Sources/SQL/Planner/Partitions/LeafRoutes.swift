@@ -148,6 +148,16 @@ package final class LeafRoutes {
     return true
   }
 
+  /// Returns the root's key of the first of `trees` with its values, and a leaf of `partition`, which `findPartitions` has found for
+  /// that tree. Throws the errors of the values' expressions.
+  package func firstKey(_ inputs: FixedValue.Inputs, in partition: OID) throws
+    -> (key: PartitionKey, values: [Datum], leaf: TableDescriptor)?
+  {
+    let route = routes[0]
+    guard let leaf = route.tree.catalog.leaves(of: try route.tree.table(partition)).first else { return nil }
+    return (route.map.key, try route.keyPositions.map { try route.rows[0][$0]?.value(inputs) ?? .null }, leaf)
+  }
+
   /// Returns nil if a key is null or has no partition.
   private static func path(of row: [FixedValue?], by route: Route, _ inputs: FixedValue.Inputs, key: inout [Datum])
     throws -> Path?

@@ -38,6 +38,7 @@ package final class StatementMonitor: Sendable {
   package let usage = UsageStatistics()
   package let transactions = TransactionRegistry()
   package let normalizer = StatementNormalizer()
+  let tenants = SessionMutex(TenantSample())
   private let statistics = SessionMutex(StatementStatistics())
   private let slowLog = SessionMutex(SlowLog())
   private let registry = SessionMutex(Registry())
@@ -106,6 +107,9 @@ package final class StatementMonitor: Sendable {
 
   /// The rows are rendered from a copy, so sessions do not wait.
   package var statisticsRows: [[UInt8]] { statistics.withLock { $0 }.rows }
+
+  /// See `TenantSample.rows`.
+  package func tenantRows(at now: Instant) -> [[UInt8]] { tenants.withLock { $0 }.rows(at: now) }
 
   package func resetStatistics() { statistics.withLock { $0.removeAll() } }
 

@@ -36,6 +36,9 @@ final class LeafPlans {
     let isConfined = try? routes.findPartitions(inputs, appendingTo: &partitions, key: &key)
     key.removeAll(keepingCapacity: true)
     guard isConfined == true else { return nil }
+    if let sampler = TenantSampler(ifDueIn: context), let first = try? routes.firstKey(inputs, in: partitions[0]) {
+      sampler.add(first.values, of: first.key, in: first.leaf)
+    }
     let place = locate()
     selected = place.isFound ? instances[place.position] : try? add(for: plan, routes, context)
     return selected?.plan

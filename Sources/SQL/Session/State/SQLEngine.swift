@@ -82,6 +82,7 @@ package final class SQLEngine: Sendable {
   package let retainsStorage: Bool
   let policies: PolicyCache
   let listeners = ListenerTable()
+  let tenantSampleClock = TenantSampleClock()
   let audit: AuditSink
   package let monitor: StatementMonitor
   /// Nil where no connection to another server is possible, as in the simulator.

@@ -40,6 +40,7 @@ extension SystemTable {
       rows: lockWaits),
     SystemTable("pg_stat_progress_copy", rows: copies),
     LockListing.table,
+    TenantListing.table,
   ]
 
   private static func table(

@@ -129,6 +129,7 @@ final class SQLReporter: SQLReports {
     switch query.kind {
     case .statementStatistics: json.add("rows", monitor.statisticsRows)
     case .slowStatements: json.add("rows", monitor.slowStatementRows)
+    case .tenants: json.add("rows", monitor.tenantRows(at: Condition.now))
     case .usage: json.add("rows", monitor.usage.rows(for: query.argument))
     case .transactionIDs:
       monitor.transactions.report(

@@ -9,13 +9,21 @@ struct Shards: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "List shards with their leaders, replicas, size and load.",
     discussion: "A replica in parentheses is still receiving its data and does not vote yet. "
-      + "A shard that colocated tables share is listed for each of them, with its total size and load.")
+      + "A shard that colocated tables share is listed for each of them, with its total size and load. "
+      + "The busiest tenants of each group follow, for the partitioned tables that you may read.")
 
   @Argument(help: "List only the shards of this table or index: [[database.]schema.]name.") var table: String?
   @Flag(help: "List each colocation group once with its tables, and the statements that cross groups.")
   var groups = false
+  @Flag(help: "Also list storage that is not in use, such as that of dropped tables. JSON always has it.")
+  var all = false
   @Flag(help: "Print the result as JSON.") var json = false
   @OptionGroup var connection: ConnectionOptions
+
+  private struct Listing: Encodable {
+    var shards: [ShardLine]
+    var busiestTenants: [BusyTenant]
+  }
 
   func run() throws(CommandError) {
     guard !groups || table == nil else {
@@ -23,17 +31,30 @@ struct Shards: ParsableCommand {
     }
     let cluster = try Cluster(connection.clientConfiguration())
     let shards = try ShardLine.all(cluster, of: table)
-    if groups { return show(shards, groupedIn: cluster) }
-    if json { return Console.out(Console.json(["shards": shards])) }
-    for line in ShardLine.table(shards) { Console.out(line) }
+    let tenants = busiestTenants(of: shards, cluster)
+    let listed = all || json ? shards : shards.filter { !$0.isUnused }
+    var lines: [String]
+    if groups {
+      // The groups are also listed while SQL is unavailable.
+      let statements = try? cluster.query(GroupReport.Statement.self, GroupReport.Statement.query)
+      let report = GroupReport(listed, crossing: statements, tenants: tenants)
+      if json { return Console.out(Console.json(report)) }
+      lines = report.lines
+    } else {
+      if json { return Console.out(Console.json(Listing(shards: shards, busiestTenants: tenants))) }
+      lines = ShardLine.table(listed)
+    }
+    if !tenants.isEmpty { lines += [""] + BusyTenant.lines(tenants) }
+    if !all, let summary = ShardLine.summary(ofUnusedIn: shards) { lines += ["", summary] }
+    for line in lines { Console.out(line) }
   }
 
-  private func show(_ shards: [ShardLine], groupedIn cluster: Cluster) {
-    // The groups are also listed while SQL is unavailable.
-    let statements = try? cluster.query(GroupReport.Statement.self, GroupReport.Statement.query)
-    let report = GroupReport(shards, crossing: statements)
-    if json { return Console.out(Console.json(report)) }
-    for line in report.lines { Console.out(line) }
+  private func busiestTenants(of shards: [ShardLine], _ cluster: Cluster) -> [BusyTenant] {
+    // A query could wait for a shard without a leader, and the list is then needed at once.
+    guard shards.allSatisfy({ $0.leader != nil }), shards.contains(where: { $0.colocation != nil }) else { return [] }
+    return BusyTenant.all(cluster).filter { tenant in
+      shards.contains { tenant.isIn(group: $0.colocation, table: $0.table) }
+    }
   }
 }
 
@@ -52,6 +73,11 @@ struct Split: ParsableCommand {
     if let shard = UInt64(target) { return try options.perform("/v1/shards/\(shard)/split", ["at": at]) }
     let cluster = try Cluster(options.connection.clientConfiguration())
     let shards = try cluster.decode(ShardList.self, "/v1/shards?table=" + URLText.encoded(target)).shards
+    guard shards.first?.leaf == nil else {
+      throw .usage(
+        "table \(Pretty.printable(target)) is partitioned",
+        next: "Name one of its partitions, or divide a group with `fscluster split-group`.")
+    }
     // Only the cluster can encode the key. A shard that does not contain it rejects the request, and starts no job.
     var rejection: ClientProblem?
     for shard in shards {
