@@ -36,6 +36,8 @@ package struct DiagnosticRequest: Equatable, Sendable {
     package static let capacity = Kind(30)
     /// A command: the leader of the system shard looks for online rewrites that can advance.
     package static let surveyRewrites = Kind(31)
+    /// The sampled values of partition keys, as `TenantSample.rows` describes. They are row data.
+    package static let tenants = Kind(34)
   }
 
   /// With a node, the reply is that node's, or `not-ready` if it cannot be reached. With nil, all nodes are asked, and the
