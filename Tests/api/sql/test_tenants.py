@@ -87,6 +87,14 @@ class Tenants(unittest.TestCase):
             self.sql[3].execute(f"set role {role}")
             self.assertEqual(len(self.sql[3].execute(busiest, [EVEN]).fetchall()), count, role)
 
+    def test_calls_of_the_row_api_count_too(self):
+        def load():
+            for number in range(64):
+                self.database.client.call("PUT", f"/v1/tables/orders/rows/3,{number}", {"v": 1})
+            return self.sql[3].execute("select 1 from fs_busiest_tenants where tenant = '3' and partition_name = 'orders_odd'").fetchall()
+
+        self.cluster.wait(load, "the sample has the tenant")
+
     def test_storage_that_is_not_in_use_is_summarized(self):
         # An open snapshot keeps the storage, whatever the retention.
         self.sql[1].execute("create table dropped (k int primary key)")

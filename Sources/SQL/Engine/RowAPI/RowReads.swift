@@ -35,7 +35,7 @@ struct RowReads {
 
     /// Returns nil if no row can have these values in its primary key.
     func stateKey(_ values: [Datum], _ layout: TableLayout) throws -> [UInt8]? {
-      try (routes?.partition(for: values).layout ?? layout).uniqueKey(values)
+      try (routes?.accessedPartition(for: values).layout ?? layout).uniqueKey(values)
     }
 
     /// Returns those of the selected values that are outside a row.

@@ -149,7 +149,7 @@ extension WriteStep {
 
   /// Finds the state key of the row with these values of the primary key.
   @inline(__always) private mutating func address(_ values: [Datum], _ call: RowCall) throws {
-    if table.isPartitioned { partition = try call.routes(of: table).partition(for: values) }
+    if table.isPartitioned { partition = try call.routes(of: table).accessedPartition(for: values) }
     key = try (partition?.layout ?? table.layout()).key(values)
   }
 

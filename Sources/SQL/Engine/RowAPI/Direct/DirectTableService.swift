@@ -142,7 +142,7 @@ package final class DirectTableService {
     // Before that version, the routes would wait for a request.
     guard session.node.directory.clusterVersion >= .fourth else { return .declined }
     let routes = try RowRoutes(table, session.transaction, session.statement, isInClientTransaction: false)
-    let partition = try routes.partition(for: values)
+    let partition = try routes.accessedPartition(for: values)
     guard partition.isLeaf, partition.descriptor.typedStorage == nil else { return .declined }
     let positions = columns.map { partition.positions[$0] }
     return try read(values, of: partition.table(), positions, as: format, bytesMax: bytesMax, for: operation)

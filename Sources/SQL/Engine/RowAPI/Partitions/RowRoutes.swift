@@ -39,6 +39,19 @@ final class RowRoutes {
   /// Returns the partition for the values of the primary key.
   func partition(for key: [Datum]) throws -> RowPartition { try partition { number, _ in key[number] } }
 
+  /// Like `partition(for:)`, for a row that the call reads or writes. It counts for the busiest tenants.
+  func accessedPartition(for key: [Datum]) throws -> RowPartition {
+    let partition = try partition(for: key)
+    let root = table.descriptor
+    guard let sampler = TenantSampler(ifDueIn: statement), partition.isLeaf, root.partitionOf == nil else {
+      return partition
+    }
+    let partitionKey = try catalog.partitionMap(of: root.oid).key
+    let numbers = partitionKey.columns.compactMap { number(of: $0, in: root, among: root.primaryKey) }
+    sampler.add(numbers.map { key[$0] }, of: partitionKey, in: partition.descriptor)
+    return partition
+  }
+
   /// Descends the tree with those values of the primary key that each level needs.
   ///
   /// - Parameter value: Gets the number of a column within the primary key, and the partitioned table that needs it. Nil ends the search.
