@@ -251,6 +251,16 @@ class BadRows(Case):
             job.resume()
         self.assertIn("(k)=(777)", str(caught.exception))
 
+    def test_a_string_is_truncated_only_by_an_explicit_cast(self):
+        self.admin.execute("create table shortened (k int primary key, v text); insert into shortened values (1, 'abcdef')")
+        job = Job(self.admin, "fs_rewrite('shortened', 'alter v type varchar(3)')")
+        self.fails(errors.StringDataRightTruncation, "insert into shortened values (2, 'abcd')")
+        with self.assertRaises(errors.StringDataRightTruncation):
+            job.resume()
+        self.assertEqual(self.rows("select v from shortened"), [("abcdef",)])
+        self.admin.execute("call fs_rewrite('shortened', 'alter v type varchar(3) using v::varchar(3)')")
+        self.assertEqual(self.rows("select v from shortened"), [("abc",)])
+
     def test_a_delete_removes_only_its_own_copy(self):
         self.admin.execute("create table colliding (k int primary key, v int); insert into colliding values (1, 5), (2, 5), (3, null)")
         job = Job(self.admin, "fs_rewrite('colliding', 'add primary key (v)')")

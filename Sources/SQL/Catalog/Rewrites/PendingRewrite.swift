@@ -43,7 +43,7 @@ package struct RewriteTarget: Codable, Sendable {
   package struct Conversion: Codable, Sendable {
     /// The name of the column.
     package var column: String
-    /// Reads the columns of the source table, and has the new type.
+    /// Reads the columns of the source table. Its result is converted to the column's type as by an assignment.
     package var value: StoredExpression
 
     package init(column: String, value: StoredExpression) {

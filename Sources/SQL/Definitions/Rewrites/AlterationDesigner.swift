@@ -152,14 +152,19 @@ struct AlterationDesigner {
         throw SQLError.unsupported(
           "an online change of identity column \"\(column.name)\" other than to a wider integer")
       }
-      altered.conversions.append(
-        .init(column: column.name, value: try retyping.binder.stored(retyping.values[position])))
+      let value = Self.withoutAssignedModifier(retyping.values[position])
+      altered.conversions.append(.init(column: column.name, value: try retyping.binder.stored(value)))
       if !retyping.keepsValues(at: position) || column.collation != old.columns[position].collation {
         altered.recomputed.append(column.id)
       }
     }
     try TypeUsers(of: old.oid, editor).checkHasNoUsers(becoming: altered.new.columns)
     try widenPartitioning(of: &altered, changed: retyping.changed.map { old.columns[$0].id })
+  }
+
+  /// Every cast in a stored expression is explicit, and so would truncate a string that is too long. The writers repeat the assignment.
+  private static func withoutAssignedModifier(_ value: Expression) -> Expression {
+    value.operation == .cast(isExplicit: false) && value.modifier >= 0 ? value.arguments[0] : value
   }
 
   /// A wider integer has the same hash and the same order, so each row stays in its partition.
