@@ -74,8 +74,12 @@ package struct RewriteEditor {
 
   /// Creates the new storage, and marks the tables one by one. From then on, their writers maintain that storage. Returns the sources.
   ///
+  /// `confirm` ends each transaction that marks or unmarks a table. It must throw if the job has ended or has left this phase.
+  ///
   /// Throws the errors and the obstacles of `RewritePlanner`, or 57014 if a table has been dropped. The caller then abandons the job.
-  package func start(_ request: RewriteRequest, job: OID, alongside: () throws -> Void) throws -> [OID] {
+  package func start(
+    _ request: RewriteRequest, job: OID, confirmingBy confirm: () throws -> Void, alongside: () throws -> Void
+  ) throws -> [OID] {
     if request.namedTables.contains(where: { $0 >= TableDescriptor.firstImplicitOID }) {
       try change { editor in
         _ = try design(request, job: job)
@@ -91,13 +95,16 @@ package struct RewriteEditor {
     let earlier = try session.inOwnTransaction(on: database) {
       session.transaction.stored.members(ofRewrite: job)?.first?.rewrite?.members
     }
-    if let earlier, earlier != members { try abandon(job: job) {} }
+    if let earlier, earlier != members { try unmarkTables(of: job, confirmingBy: confirm) }
     for (position, member) in planned.members.enumerated() where earlier != members || member.table.rewrite == nil {
       var mark = PendingRewrite(job: job)
       if position == 0 { mark.members = members }
       if members.count > 1 { mark.gate = job }
       if member.rejectsDependents { mark.rejectsDependents = true }
-      try change { try add(mark, to: member, $0) }
+      try change { editor in
+        try add(mark, to: member, editor)
+        try confirm()
+      }
     }
     // Until its marking, a table could still get new dependents and partitions.
     return try session.inOwnTransaction(on: database) {
@@ -210,6 +217,11 @@ package struct RewriteEditor {
 
   /// Unmarks the tables of the job one by one, and releases the new storage. It needs no rights, and does nothing if no table is marked.
   package func abandon(job: OID, alongside: () throws -> Void) throws {
+    try unmarkTables(of: job) {}
+    try session.inOwnTransaction(on: database, alongside)
+  }
+
+  private func unmarkTables(of job: OID, confirmingBy confirm: () throws -> Void) throws {
     while let oid = try session.inOwnTransaction(on: database, { nextToUnmark(job: job) }) {
       try change { editor in
         let editor = editor.locking(.againstWriters)
@@ -217,9 +229,9 @@ package struct RewriteEditor {
           guard table.rewrite?.job == job else { return }
           try editor.discardStorage(table.rewrite.take()?.outcome?.storage ?? [])
         }
+        try confirm()
       }
     }
-    try session.inOwnTransaction(on: database, alongside)
   }
 
   private func nextToUnmark(job: OID) -> OID? {

@@ -53,8 +53,6 @@ package final class RewriteRunner {
   private var sources: [TableDescriptor]?
   /// The bytes that may be copied until the next measurement.
   private var allowedBytes = 0
-  /// Whether this turn has begun the phase `start` without completing it. Only the last transaction of that phase checks the record.
-  private var mayHaveMarkedTables = false
 
   private var now: Instant { session.node.host.now }
   private var editor: RewriteEditor { RewriteEditor(session, database: ticket.database) }
@@ -96,7 +94,7 @@ package final class RewriteRunner {
           try react(to: error)
         }
       }
-      if let job = outcome.job, job.ending != nil, !job.isFinished || mayHaveMarkedTables { try abandon(job) }
+      if let job = outcome.job, job.ending != nil, !job.isFinished { try abandon(job) }
     } catch {
       // The record is as it was, so a later turn tries again.
       outcome.hasMore = false
@@ -214,15 +212,15 @@ package final class RewriteRunner {
 
   /// The editor checks the role's rights again, which it may have lost since the request.
   private func start(_ job: RewriteJob) throws -> RewriteJob {
-    mayHaveMarkedTables = true
     var next: RewriteJob?
     _ = try editor.start(job.order.request, job: job.id) {
+      try lock(job)
+    } alongside: {
       try lock(job)
       next = try save(job) { $0.phase = .copy }
     }
     sources = nil
     guard let next else { throw Superseded() }
-    mayHaveMarkedTables = false
     return next
   }
 
@@ -377,7 +375,7 @@ package final class RewriteRunner {
     }
   }
 
-  /// Unmarks the tables, releases the new storage, and finishes the record unless another runner has done so.
+  /// Unmarks the tables, releases the new storage, and finishes the record. Throws `Superseded` if another runner has done so.
   private func abandon(_ job: RewriteJob) throws {
     let deadline = now + Self.turnTime
     while true {
@@ -385,7 +383,6 @@ package final class RewriteRunner {
         var finished: RewriteJob?
         try freeingSpace {
           try editor.abandon(job: job.id) {
-            guard !job.isFinished else { return }
             try lock(job)
             let time = session.node.bestKnownTime
             finished = try save(job) { $0.finishedAt = time }
@@ -395,8 +392,7 @@ package final class RewriteRunner {
         return
       } catch let error as SQLError where error.state == .lockNotAvailable {
         try pauseBeforeRetry()
-        // A finished job gets no further turn.
-        guard now < deadline || job.isFinished else { return outcome.hasMore = true }
+        guard now < deadline else { return outcome.hasMore = true }
       }
     }
   }
