@@ -257,6 +257,8 @@ class OtherChanges(Case):
         self.other.execute("drop table customers cascade; insert into history values (1, 1000)")
         # The job may already have noticed the drop.
         self.fails((errors.QueryCanceled, errors.ObjectNotInPrerequisiteState), f"call fs_resume_rewrite({job})")
+        # The job is cancelled by now, so this only waits for its clean-up.
+        self.admin.execute(f"call fs_cancel_rewrite({job})")
         self.other.execute("alter table orders add note text; truncate history")
         self.assertEqual(self.value(f"select state from fs_rewrites where id = {job}"), "cancelled")
 
