@@ -184,6 +184,15 @@ class OtherTables(Case):
             job.resume()
         self.assertEqual(self.rows("select tenant, count(*) from events group by 1 order by 1"), [(2, 30), (3, 2)])
 
+    def test_typed_storage_is_distributed_with_its_rows_and_its_owner(self):
+        table = database.create("typed_spread")
+        table.write({key: key for key in range(1, 6)})
+        self.admin.execute(f"create role spreader; alter table {table.table} owner to spreader")
+        self.admin.execute(f"call fs_distribute('{{{table.table}:k}}', groups => 2)")
+        owners = f"select relowner::regrole::text from pg_partition_tree('{table.table}') join pg_class on oid = relid"
+        self.assertEqual(self.rows(owners), [("spreader",)] * 3)
+        self.assertEqual(self.rows(f"select sum(v) from {table.table}"), [(15,)])
+
     def test_the_row_api_maintains_the_new_storage_of_both_formats(self):
         self.admin.execute("create table plain (k bigint primary key, v bigint)")
         for table in database.client.on("plain"), database.create("typed"):

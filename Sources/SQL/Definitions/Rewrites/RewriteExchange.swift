@@ -134,9 +134,13 @@ struct RewriteExchange {
       new.referencedBy = old.referencedBy
       new.revision = old.revision &+ 1
       new.rewrite = nil
-      if new.storage != old.storage {
-        try editor.retireStorage(of: old, isReplaced: true)
-        if old.hasNamedStorage { try NamedStorageEditor(editor).replace(old, in: &new) { _ in } }
+      if new.storage != old.storage { try editor.retireStorage(of: old, isReplaced: true) }
+      if new.storage != old.storage, old.hasNamedStorage {
+        try NamedStorageEditor(editor).replace(old, in: &new) { _ in }
+        // The owner of named storage was in the access policy, so the new partitions could not copy it from the descriptor.
+        for position in saved.indices where saved[position].partitionOf?.parent == new.oid {
+          saved[position].owner = new.owner
+        }
       }
       if let position = positions[old.oid] { saved[position] = new } else { saved.append(new) }
     }
