@@ -250,6 +250,15 @@ class Rights(Case):
         self.fails("42501", f"call fs_resume_rewrite({job})", cy)
         self.assertEqual(contents(self.sql, "cy.given"), expected("integer"))
 
+    def test_a_failed_conversion_shows_a_writer_only_what_it_may_read(self):
+        self.sql.execute("""create role blind; create table guarded (id int primary key, seen int, secret text);
+                            insert into guarded values (1, 0, 'swordfish'); grant select (id), update (seen) on guarded to blind""")
+        job = self.value("call fs_rewrite('guarded', 'alter secret type int using secret::int', pause_before => 'copy')")
+        update = "update guarded set seen = 1 where id = 1"
+        self.assertNotIn("swordfish", str(self.fails("22P02", update, self.session("blind"))))
+        self.assertIn("swordfish", str(self.fails("22P02", update)))
+        self.sql.execute(f"call fs_cancel_rewrite({job})")
+
     def test_the_jobs_of_a_role_and_the_records_of_a_database_are_bounded(self):
         self.sql.execute("create role eve; create database bounded owner eve")
         admin, eve = self.connect(dbname="bounded"), self.connect(dbname="bounded")

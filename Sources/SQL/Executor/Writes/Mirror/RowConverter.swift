@@ -194,7 +194,14 @@ final class RowConverter {
       try loadLargeValues(at: Set(positions.flatMap { columns[$0].inputs }), of: &row, reader)
     }
     let sourceValues = row.sourceValues
-    for position in positions { row.values[position] = try value(of: columns[position], in: sourceValues) }
+    for position in positions {
+      let column = columns[position]
+      do {
+        row.values[position] = try value(of: column, in: sourceValues)
+      } catch let error as SQLError where error.rejectsValue {
+        throw try hidingValues(in: error, of: column)
+      }
+    }
   }
 
   private func value(of column: Column, in sourceValues: [Datum]) throws -> Datum {
@@ -241,6 +248,16 @@ final class RowConverter {
     let ids: [UInt16] = table.declaredPrimaryKey?.columns.map { $0.id } ?? table.columns.map { $0.id }
     let key = try table.describeKey(ids.map { values[table.position(ofColumn: $0)] }, columns: ids, environment)
     return String(key.dropFirst("Key ".count))
+  }
+
+  /// The message of a conversion can quote any column of the row, also one that the writer has not assigned and cannot read.
+  private func hidingValues(in error: SQLError, of column: Column) throws -> SQLError {
+    let environment = context.environment
+    if try environment.mayShowValues(of: source) { return error }
+    let name = source.columns[column.sourcePosition].name
+    var hidden = SQLError(error.state, "the value of column \"\(name)\" cannot be converted for an online rewrite")
+    hidden.column = name
+    return hidden.naming(source, environment)
   }
 
   private func nullInKey(_ column: ColumnDescriptor) -> SQLError {
