@@ -247,8 +247,20 @@ class Rights(Case):
         create(cy, "given")
         job = widen(cy, "given", "pause_before => 'start'")
         self.sql.execute("alter table cy.given owner to di")
-        self.fails("42501", f"call fs_resume_rewrite({job})", cy)
+        self.assert_is_refused(job)
         self.assertEqual(contents(self.sql, "cy.given"), expected("integer"))
+
+    def test_a_paused_job_ends_with_the_membership_of_its_role(self):
+        self.sql.execute("create role team; create role temp_worker in role team; create schema team authorization team")
+        create(self.session("team"), "shared")
+        job = widen(self.session("temp_worker"), "team.shared", "pause_before => 'copy'")
+        self.sql.execute("revoke team from temp_worker")
+        self.assert_is_refused(job)
+        self.sql.execute("alter table team.shared add more int")
+
+    def assert_is_refused(self, job):
+        self.cluster.wait(lambda: record(self.sql, job)["state"] == "failed", "the job has failed")
+        self.assertEqual(record(self.sql, job)["error_code"], "42501")
 
     def test_a_failed_conversion_shows_a_writer_only_what_it_may_read(self):
         self.sql.execute("""create role blind; create table guarded (id int primary key, seen int, secret text);

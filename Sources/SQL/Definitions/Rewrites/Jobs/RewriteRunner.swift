@@ -194,7 +194,7 @@ package final class RewriteRunner {
 
   // MARK: - The phases
 
-  /// Adopts the job's search path, and returns its sources. Throws `TableDropped`.
+  /// Adopts the job's search path, and returns its sources. Throws `TableDropped`, or 42501 if the role has lost a table.
   private func checkTables(of job: RewriteJob) throws -> [TableDescriptor] {
     try session.inOwnTransaction(on: ticket.database) {
       try session.set("search_path", to: job.order.searchPath, isLocal: false)
@@ -207,6 +207,11 @@ package final class RewriteRunner {
         // Another runner may have exchanged the tables.
         try lock(job)
         throw TableDropped()
+      }
+      // Otherwise a former owner could keep the table occupied, and read its values in the errors of the copy.
+      for oid in job.order.tables {
+        guard let table = catalog.table(oid), table.partitionOf == nil else { continue }
+        try SchemaEditor(session).requireOwnership(of: table)
       }
       return catalog.tables.filter { $0.rewrite?.job == job.id && $0.rewrite?.target != nil }.sorted { $0.oid < $1.oid }
     }
