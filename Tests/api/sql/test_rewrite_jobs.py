@@ -271,6 +271,17 @@ class Rights(Case):
         self.assertIn("swordfish", str(self.fails("22P02", update)))
         self.sql.execute(f"call fs_cancel_rewrite({job})")
 
+    def test_a_check_runs_as_the_owner_without_the_search_path_of_the_job(self):
+        self.sql.execute("""create role host; create role author; create schema host authorization host; create schema lure;
+                            create schema author authorization author; grant usage on schema author, lure to host""")
+        self.session("author").execute("""
+            create function is_plain(bigint) returns bool language plpgsql as
+                $$ begin return current_user = 'host' and current_setting('search_path') not like '%lure%'; end $$""")
+        self.session("host").execute("create table checked (id int primary key check (author.is_plain(id))); insert into checked values (1)")
+        self.sql.execute("set search_path = lure, public")
+        widen(self.sql, "host.checked")
+        self.assertEqual(contents(self.sql, "host.checked"), expected("bigint", 1))
+
     def test_the_jobs_of_a_role_and_the_records_of_a_database_are_bounded(self):
         self.sql.execute("create role eve; create database bounded owner eve")
         admin, eve = self.connect(dbname="bounded"), self.connect(dbname="bounded")

@@ -109,7 +109,7 @@ package struct RewriteCopier {
   }
 
   private func asOwner(of table: TableDescriptor, _ body: () throws -> Void) throws {
-    try session.authority.building(table.destinationIndexes, of: table, body)
+    try session.authority.building(table.destinationIndexes, of: table, checks: table.destinationChecks, body)
   }
 
   private func read(_ layout: TableLayout, from position: Position, rowsMax: Int, _ validation: ReadValidation) throws
@@ -161,4 +161,10 @@ extension RewriteCopier.Position {
 extension TableDescriptor {
   /// The secondary indexes of the first destination. The others have the same definitions.
   fileprivate var destinationIndexes: [IndexDescriptor] { rewrite?.target?.destinations[0].table.indexes ?? [] }
+
+  /// The constraints that a copy may have to evaluate. Without a conversion it evaluates none.
+  fileprivate var destinationChecks: [StoredExpression] {
+    guard let target = rewrite?.target, !target.conversions.isEmpty else { return [] }
+    return target.destinations[0].table.checks.map { $0.expression }
+  }
 }

@@ -145,11 +145,13 @@ package final class AuthoritySwitch {
 
   // MARK: - The owner's authority
 
-  /// Evaluates the expressions of some of a table's indexes as its owner, for a build or a rewrite.
+  /// Evaluates the expressions of some of a table's indexes, and those of `checks`, as its owner, for a build or a rewrite.
   package func building<Result>(
-    _ indexes: [IndexDescriptor], of table: TableDescriptor, _ body: () throws -> Result
+    _ indexes: [IndexDescriptor], of table: TableDescriptor, checks: [StoredExpression] = [],
+    _ body: () throws -> Result
   ) throws -> Result {
-    let named: [OID] = indexes.flatMap { $0.expressions }.flatMap { $0.objects }
+    let expressions: [StoredExpression] = indexes.flatMap { $0.expressions } + checks
+    let named: [OID] = expressions.flatMap { $0.objects }
     return try hidingValues(of: table) {
       guard !named.isEmpty else { return try acting(as: table.owner, body) }
       return try rebuilding(table, naming: named, allowing: .nothing, body)
