@@ -164,6 +164,7 @@ final class RewriteDesign {
   /// The mark is part of the table's descriptor, which is one row of the catalog.
   private func tryRecipe(of member: Member) throws {
     guard let recipe = member.recipe else { return }
+    try editor.statement.checkInterrupt()
     let table = member.table
     guard let built = try checking(table, { try recipe(SuccessorBuilder(editor, isTrial: true)) }) else { return }
     var bytes = built.target?.json.count ?? 0
