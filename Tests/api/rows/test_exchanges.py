@@ -6,7 +6,7 @@ import unittest
 import uuid
 
 import postgres
-from client import NODES, READ_COMMITTED, Database
+from client import NODES, READ_COMMITTED, Database, Problem
 
 STEPS = ("fs_distribute('{{{}:k}}', groups => 2", "fs_split_group('{}', 1", "fs_undistribute('{{{}}}'")
 
@@ -88,3 +88,17 @@ class Exchanges(unittest.TestCase):
             state = f"select state from fs_rewrites where id = {job}"
             self.database.wait(lambda: self.admin.execute(state).fetchone() == ("done",), "the job ends")
         self.assertEqual(table.get(1), len(STEPS))
+
+    def test_a_refused_lock_does_not_hold_up_the_exchange(self):
+        table = self.create("coveted")
+        self.admin.execute("create role stranger login")
+        stranger = table.using({"authorization": f"Bearer {self.database.cluster.make_token('stranger')}"})
+        job = next(self.jobs(table))
+        transaction = stranger.begin(READ_COMMITTED)
+        self.addCleanup(self.database.roll_back_all)
+        with self.assertRaises(Problem) as refused:
+            transaction.locking("update").get(1)
+        self.assertEqual(refused.exception.status, 403)
+        self.resume(job)
+        # The exchange has not waited for the transaction to expire.
+        transaction.commit()

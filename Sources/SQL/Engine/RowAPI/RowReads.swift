@@ -117,7 +117,10 @@ struct RowReads {
   /// Makes the exchange of an online rewrite wait for a transaction that locks rows. Those locks do not apply to the new storage.
   private static func lockRewrittenTables(among names: [String], _ call: RowCall) throws {
     let tables: [OID] = names.compactMap { call.find($0).flatMap { $0.rewrite == nil ? nil : $0.oid } }
-    if !tables.isEmpty { try call.currentTransaction.lockDescriptors(tables.sorted(), .keyShare) }
+    guard !tables.isEmpty else { return }
+    // A role that may not lock the rows must not be able to hold up the exchange.
+    _ = try RowPermit.forReading(call)
+    try call.currentTransaction.lockDescriptors(tables.sorted(), .keyShare)
   }
 
   /// Serves a read of one row from its latest version, which needs neither a snapshot nor a transaction of the node. The
