@@ -142,10 +142,13 @@ package final class DirectTableService {
     // Before that version, the routes would wait for a request.
     guard session.node.directory.clusterVersion >= .fourth else { return .declined }
     let routes = try RowRoutes(table, session.transaction, session.statement, isInClientTransaction: false)
-    let partition = try routes.accessedPartition(for: values)
+    let partition = try routes.partition(for: values)
     guard partition.isLeaf, partition.descriptor.typedStorage == nil else { return .declined }
     let positions = columns.map { partition.positions[$0] }
-    return try read(values, of: partition.table(), positions, as: format, bytesMax: bytesMax, for: operation)
+    let outcome = try read(values, of: partition.table(), positions, as: format, bytesMax: bytesMax, for: operation)
+    // A call that is declined is counted by the session that serves it.
+    if case .replied = outcome { try routes.countAccess(to: values, in: partition) }
+    return outcome
   }
 
   // MARK: - Writes

@@ -42,14 +42,17 @@ final class RowRoutes {
   /// Like `partition(for:)`, for a row that the call reads or writes. It counts for the busiest tenants.
   func accessedPartition(for key: [Datum]) throws -> RowPartition {
     let partition = try partition(for: key)
+    try countAccess(to: key, in: partition)
+    return partition
+  }
+
+  /// Counts a row for the busiest tenants. `partition` is the one for its key.
+  func countAccess(to key: [Datum], in partition: RowPartition) throws {
     let root = table.descriptor
-    guard let sampler = TenantSampler(ifDueIn: statement), partition.isLeaf, root.partitionOf == nil else {
-      return partition
-    }
+    guard let sampler = TenantSampler(ifDueIn: statement), partition.isLeaf, root.partitionOf == nil else { return }
     let partitionKey = try catalog.partitionMap(of: root.oid).key
     let numbers = partitionKey.columns.compactMap { number(of: $0, in: root, among: root.primaryKey) }
     sampler.add(numbers.map { key[$0] }, of: partitionKey, in: partition.descriptor)
-    return partition
   }
 
   /// Descends the tree with those values of the primary key that each level needs.
