@@ -247,8 +247,40 @@ class Rights(Case):
         create(cy, "given")
         job = widen(cy, "given", "pause_before => 'start'")
         self.sql.execute("alter table cy.given owner to di")
-        self.fails("42501", f"call fs_resume_rewrite({job})", cy)
+        self.assert_is_refused(job)
         self.assertEqual(contents(self.sql, "cy.given"), expected("integer"))
+
+    def test_a_paused_job_ends_with_the_membership_of_its_role(self):
+        self.sql.execute("create role team; create role temp_worker in role team; create schema team authorization team")
+        create(self.session("team"), "shared")
+        job = widen(self.session("temp_worker"), "team.shared", "pause_before => 'copy'")
+        self.sql.execute("revoke team from temp_worker")
+        self.assert_is_refused(job)
+        self.sql.execute("alter table team.shared add more int")
+
+    def assert_is_refused(self, job):
+        self.cluster.wait(lambda: record(self.sql, job)["state"] == "failed", "the job has failed")
+        self.assertEqual(record(self.sql, job)["error_code"], "42501")
+
+    def test_a_failed_conversion_shows_a_writer_only_what_it_may_read(self):
+        self.sql.execute("""create role blind; create table guarded (id int primary key, seen int, secret text);
+                            insert into guarded values (1, 0, 'swordfish'); grant select (id), update (seen) on guarded to blind""")
+        job = self.value("call fs_rewrite('guarded', 'alter secret type int using secret::int', pause_before => 'copy')")
+        update = "update guarded set seen = 1 where id = 1"
+        self.assertNotIn("swordfish", str(self.fails("22P02", update, self.session("blind"))))
+        self.assertIn("swordfish", str(self.fails("22P02", update)))
+        self.sql.execute(f"call fs_cancel_rewrite({job})")
+
+    def test_a_check_runs_as_the_owner_without_the_search_path_of_the_job(self):
+        self.sql.execute("""create role host; create role author; create schema host authorization host; create schema lure;
+                            create schema author authorization author; grant usage on schema author, lure to host""")
+        self.session("author").execute("""
+            create function is_plain(bigint) returns bool language plpgsql as
+                $$ begin return current_user = 'host' and current_setting('search_path') not like '%lure%'; end $$""")
+        self.session("host").execute("create table checked (id int primary key check (author.is_plain(id))); insert into checked values (1)")
+        self.sql.execute("set search_path = lure, public")
+        widen(self.sql, "host.checked")
+        self.assertEqual(contents(self.sql, "host.checked"), expected("bigint", 1))
 
     def test_the_jobs_of_a_role_and_the_records_of_a_database_are_bounded(self):
         self.sql.execute("create role eve; create database bounded owner eve")
