@@ -11,6 +11,10 @@ package enum LargeOperation: String, CaseIterable, Sendable {
   case rollback
   case index
   case concurrentIndex = "concurrent-index"
+  /// An online change of the type of the primary key.
+  case rewrite
+  /// An online distribution over two groups.
+  case distribute
   case analyze
   case truncate
   case drop

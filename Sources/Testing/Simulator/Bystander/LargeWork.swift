@@ -20,6 +20,7 @@ final class LargeWork {
   private let rowCount: Int
   private var changedCount: Int { rowCount / 4 }
   private var world: Simulation { run.world }
+  private var requests: OperatorRequests { OperatorRequests(run.clients, connection) }
 
   /// The session with the long snapshot.
   private var reader: SQLConnection?
@@ -28,7 +29,6 @@ final class LargeWork {
   private var scannedRows = 0
 
   private static let customerCount = 100
-  private static let requestTimeout = Nanoseconds.seconds(60)
 
   init(_ options: BystanderOptions, on connection: SQLConnection, in run: BystanderRun) {
     self.run = run
@@ -118,6 +118,8 @@ final class LargeWork {
     case .rollback: try connection.query("begin; \(updateOfTokens); rollback")
     case .index: try connection.query("create index built on orders (reference, customer)")
     case .concurrentIndex: try connection.query("create index concurrently built on orders (reference, customer)")
+    case .rewrite: try rewrite("fs_rewrite", "'orders', 'alter id type bigint'")
+    case .distribute: try rewrite("fs_distribute", "'{orders}', 'id', 2")
     case .analyze: try connection.query("analyze orders")
     case .truncate: try connection.query("truncate orders")
     case .drop: try connection.query("drop table orders")
@@ -182,55 +184,43 @@ final class LargeWork {
   }
 
   private func runJob(_ request: JobRequest) throws(SQLError) {
-    _ = try call(.job(request))
+    _ = try requests.call(.job(request))
     try run.pause(.milliseconds(10), connection)
     try run.wait(connection) { connection.machine.node?.catalog.jobs.allSatisfy(\.isOver) == true }
   }
 
   /// Makes the requests of `fscluster backup`, but with the largest pages that a client may ask for.
   private func scanForBackup() throws(SQLError) {
-    let snapshot = try pinSnapshot()
+    let snapshot = try requests.pinSnapshot()
     for table in try locateOrders().catalog.userTables where !table.description.isParent {
       var query = ScanQuery(table: table.name)
       query.limit = Array("10000".utf8)
       query.lines = true
       repeat {
-        let reply = try call(.snapshot(snapshot, .scan(query)))
+        let reply = try requests.call(.snapshot(snapshot, .scan(query)))
         scannedRows += Self.countLines(reply.body)
         query.cursor = reply.cursor
       } while query.cursor != nil
     }
-    _ = try call(.releaseSnapshot(snapshot))
+    _ = try requests.call(.releaseSnapshot(snapshot))
   }
 
-  /// Makes the requests of `fscluster check`.
   private func checkIntegrity() throws(SQLError) {
-    let snapshot = try pinSnapshot()
-    var step = try serve { $0.start(IntegrityService.Start(snapshot: snapshot).json) }
-    while step.cursor != nil {
-      let request = IntegrityService.Step(cursor: step.cursor).json
-      step = try serve { $0.step(request) }
-      let messages = (step.problems ?? []).map { $0.message } + (step.notes ?? []).map { $0.message }
-      expect(messages.isEmpty, "the check reports nothing, but it says \(messages)")
-    }
-    scannedRows = step.totals.map { $0.rows + $0.entries } ?? 0
-    _ = try call(.releaseSnapshot(snapshot))
+    let result = try requests.checkIntegrity()
+    expect(result.messages.isEmpty, "the check reports nothing, but it says \(result.messages)")
+    scannedRows = result.scannedRows
   }
 
-  private func serve(_ call: (IntegrityService) -> NodeReply) throws(SQLError) -> IntegrityService.Step {
-    let reply = call(
-      IntegrityService(
-        engine: connection.engine, host: connection, user: Role.administratorName, timeout: Self.requestTimeout))
-    guard reply.problem == nil, let step = try? IntegrityService.Step(json: reply.body) else {
-      throw SQLError(.internalError, reply.problem?.detail ?? "a step of the check has an invalid response")
+  /// Calls a procedure that starts an online rewrite, and runs the job to its end.
+  private func rewrite(_ procedure: String, _ arguments: String) throws(SQLError) {
+    try connection.query("call \(procedure)(\(arguments), wait => false)")
+    let turns = RewriteTurns()
+    while true {
+      let job = turns.run(on: connection).first
+      if let failure = job?.failure { throw failure.error }
+      if job?.isFinished == true { return }
+      try run.pause(.milliseconds(1), connection)
     }
-    return step
-  }
-
-  private func pinSnapshot() throws(SQLError) -> Timestamp {
-    guard case .snapshot(let snapshot)? = try call(.pinSnapshot(owner: "backup", milliseconds: 3_600_000)).resource
-    else { throw SQLError(.internalError, "no snapshot was pinned") }
-    return snapshot
   }
 
   private static func countLines(_ text: [UInt8]) -> Int {
@@ -243,20 +233,6 @@ final class LargeWork {
       }
       return count
     }
-  }
-
-  /// Sends a request of the HTTP API to the connection's node, and waits for its success.
-  private func call(_ request: ClientOperation) throws(SQLError) -> NodeReply {
-    var result: NodeReply?
-    run.clients.call(request, at: connection.machine.index, timeout: Self.requestTimeout) { [connection] reply in
-      result = reply
-      connection.coroutine.resume()
-    }
-    if !run.clients.isStopped { connection.coroutine.suspend() }
-    guard let result, result.problem == nil else {
-      throw SQLError(.internalError, result?.problem?.detail ?? "a request got no reply")
-    }
-    return result
   }
 
   // MARK: - After the measurement
@@ -274,6 +250,11 @@ final class LargeWork {
     case .index, .concurrentIndex:
       try expect(1, from: "select count(*) from pg_index where indexrelid = 'built'::regclass and indisvalid")
       expect(storedRows(on: spare) >= 4 * rowCount, "the index has an entry for each row")
+    case .rewrite:
+      try expect(rowCount, from: unchanged + " and pg_typeof(id) = 'bigint'::regtype")
+    case .distribute:
+      try expect(rowCount, from: unchanged)
+      try expect(2, from: "select count(distinct tableoid) from orders")
     case .analyze: try expect(1, from: "select count(*) from pg_stats where tablename = 'orders' and attname = 'token'")
     case .truncate, .drop:
       let livePages = world.machines.map { $0.node?.storeStatistics.livePages ?? .max }

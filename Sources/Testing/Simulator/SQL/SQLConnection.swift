@@ -66,6 +66,9 @@ final class SQLConnection {
 
   var isUsable: Bool { !isLost && !isTerminated }
 
+  /// The session's client of its node. Nil before the first query.
+  var node: NodeClient? { session?.state.node }
+
   /// The version that the session's latest request has seen.
 
   /// Interrupts the session, as a server does when its client disconnects.
