@@ -44,6 +44,7 @@ enum InterestingState: Int, CaseIterable {
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed, watchedChange
   case sqlCommitted, indexChecked, cacheChecked, revocationChecked, sqlTableSplit, sqlStandbyChecked, tableConverted
+  case rewriteDone, rewriteCancelled, rewriteSlotChecked
   case runCommitted, chunksChecked, largeValueInFeed, sqlQuery, advisoryLockHeld
   case unfencedWrite, unfencedRead, fencedWrite, fencedRead, fenceLowered, fenceRuleChecked, cutOffFollowerChecked
   case clientLeaseExpired, clientLeaseCheckedAcrossLeaders, fencingTokenChecked
@@ -113,6 +114,9 @@ enum InterestingState: Int, CaseIterable {
     case .sqlStandbyChecked: "SQL tables checked on a standby"
     case .runCommitted: "load of runs committed"
     case .advisoryLockHeld: "advisory lock verified by a commit"
+    case .rewriteDone: "online rewrite done"
+    case .rewriteCancelled: "online rewrite cancelled"
+    case .rewriteSlotChecked: "slot transaction checked beside rewrites"
     case .sqlQuery: "SQL query succeeded"
     case .sqlCommitted: "SQL transfer committed"
     case .indexChecked: "new index compared with its table"
@@ -309,7 +313,7 @@ extension SimulationCounters {
     if !hasElectionTimeouts { excluded += [.electionTimeoutChanged, .longLeaseChecked] }
     let ofOneFocus: [InterestingState] = [
       .cutOffFollowerChecked, .cachedRead, .cachedReference, .cacheRevoked, .lateCommit, .deferredLock, .predictedLock,
-      .watchedChange,
+      .watchedChange, .rewriteDone, .rewriteCancelled, .rewriteSlotChecked,
     ]
     let ofLinks = InterestingState.ofStandby + InterestingState.ofWitness + [.sqlStandbyChecked]
     let excused = (InterestingState.ofScenarios + ofLinks + excluded + ofOneFocus + InterestingState.ofClientLeases).map

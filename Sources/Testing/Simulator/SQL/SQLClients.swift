@@ -71,7 +71,9 @@ final class SQLClients: ScriptedClient {
       for number in 0..<Self.clients { spawn(after: .zero) { [self] in runClient(number, $0) } }
       if focus == .mixed || focus == .access { callRowAPI() }
       workload.fences?.callRowAPI()
-      while isActive { _ = sweep(coroutine, while: { isActive }) }
+      workload.rewrites?.start()
+      // The slot of `RewriteWorkload` can retain replaced storage until the final checks drop it.
+      while isActive { _ = sweep(coroutine, completes: focus != .rewrites, while: { isActive }) }
     }
   }
 
@@ -102,9 +104,16 @@ final class SQLClients: ScriptedClient {
     spawn(after: .zero) { [self] coroutine in
       while !isStopped, !connected(coroutine, createSchema) { sleep(.milliseconds(200), coroutine) }
       guard focus != .clientLeases else { return leases.checkAtTheEnd(coroutine) }
+      while !isStopped, let rewrites = workload.rewrites, !connected(coroutine, rewrites.finish) {
+        sleep(.milliseconds(200), coroutine)
+      }
       while !isStopped, !sweep(coroutine, while: { false }) {}
       while !isStopped, !connected(coroutine, workload.checkAtTheEnd) { sleep(.milliseconds(200), coroutine) }
       while !isStopped, !connected(coroutine, access.checkAtTheEnd) { sleep(.milliseconds(200), coroutine) }
+      // This comes last, because it stores its result.
+      while !isStopped, let rewrites = workload.rewrites, !connected(coroutine, rewrites.checkIntegrity) {
+        sleep(.milliseconds(200), coroutine)
+      }
     }
     guard focus != .clientLeases else {
       return wait(for: "all leases have expired", within: .seconds(20)) { coroutines.allSatisfy(\.isFinished) }
@@ -225,8 +234,9 @@ final class SQLClients: ScriptedClient {
     return .milliseconds(random.below(random.chance(1, outOf: 2) ? 5 : longPause))
   }
 
-  /// Sweeps and registers on one node until nothing is left and `continues` is false. Returns false if the node was lost.
-  private func sweep(_ coroutine: Coroutine, while continues: () -> Bool) -> Bool {
+  /// Sweeps and registers on one node until `continues` is false and, if it `completes`, nothing is left.
+  /// Returns false if the node was lost.
+  private func sweep(_ coroutine: Coroutine, completes: Bool = true, while continues: () -> Bool) -> Bool {
     var isComplete = false
     _ = connected(coroutine) { connection in
       let sweeper = StorageSweeper(engine: connection.engine, host: connection)
@@ -242,7 +252,7 @@ final class SQLClients: ScriptedClient {
         }
         isComplete = !sweeper.sweep() && connection.engine.sweeps.retained == nil
         if isActive, phase == .primary { access.drainQueue(connection) }
-      } while connection.isUsable && (continues() || !isComplete)
+      } while connection.isUsable && (continues() || completes && !isComplete)
     }
     return isComplete
   }

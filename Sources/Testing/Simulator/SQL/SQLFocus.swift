@@ -59,18 +59,21 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case planned
   /// Rows that expire while the wall clock of one node is wrong. No seed chooses it.
   case clocks
+  /// Tables that are distributed, gathered and changed online beside their writers and a slot.
+  case rewrites
 
-  /// About a fifth of the seeds are mixed.
+  /// About a seventh of the seeds are mixed.
   init(seed: UInt64) {
     let position = Int(seed % 97)
     let others: [Self] = [
       .mixed, .paths, .reclaims, .cached, .lists, .expiry, .handles, .neighbours, .history, .clientLeases, .planned,
-      .clocks,
+      .clocks, .rewrites,
     ]
     let choices = Self.allCases.filter { !others.contains($0) }
     let fourth: Self =
       switch position {
-      case ..<64: .mixed
+      case ..<52: .mixed
+      case ..<64: .rewrites
       case ..<72: .cached
       case ..<84: .reclaims
       case ..<92: .paths
@@ -103,6 +106,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .fences: FencedTable.names
     case .clientLeases: LeaseWorkload.tables
     case .planned: PlannedChangeWorkload.tables
+    case .rewrites: RewriteStatements.tables
     case .mixed, .tables, .schema, .sequences, .advisory, .access, .reclaims: []
     }
   }
@@ -137,6 +141,11 @@ extension Traits {
     }
     // At cluster version 3, each node trusts its own clock.
     if focus == .clocks { upgradedAt = .zero }
+    if focus == .rewrites {
+      upgradedAt = .zero
+      // Each partition and each of its indexes has pages of its own.
+      pagesMax = 16_384
+    }
     if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }
     if focus == .history {
       framesMax = StoreLimits.framesMin

@@ -30,6 +30,7 @@ final class SQLShards {
     let names = focus.tables
     return catalog.userTables.filter { table in
       guard SQLWorkload.isStorage(table.name) else { return names.contains(table.name) }
+      if focus == .rewrites { return RewriteWorkload.owns(storage: table.name) }
       return names.isEmpty || names.contains { table.name.hasSuffix("." + $0) }
     }
   }
@@ -67,7 +68,7 @@ final class SQLShards {
     let gap: UInt64 =
       switch focus {
       case .leases, .sequences: 200 + below(2_000)
-      case .snapshots, .fences, .cached, .lists: 3_000 + below(5_000)
+      case .snapshots, .fences, .cached, .lists, .rewrites: 3_000 + below(5_000)
       default: 1_000 + below(3_000)
       }
     clients.after(.milliseconds(gap), disturb)

@@ -15,6 +15,7 @@ final class TransferLog {
   let runs = RunLog()
   let fences = FenceLog()
   let lists = ListLog()
+  let rewrites = RewriteModel()
   /// Whether a promotion may have lost committed transfers.
   var mayHaveLosses = false
   let access = AccessLog()
@@ -36,6 +37,7 @@ final class SQLWorkload {
   let conversions: ConversionWorkload
   /// Nil if the run has another focus.
   let fences: FenceWorkload?
+  let rewrites: RewriteWorkload?
   private(set) lazy var planned = PlannedChangeWorkload(clients)
   private lazy var locks = LockWorkload(clients)
   private lazy var advisoryLocks = AdvisoryLockWorkload(clients)
@@ -70,6 +72,7 @@ final class SQLWorkload {
     self.log = log
     conversions = ConversionWorkload(clients, log: log.conversions)
     fences = [.mixed, .fences].contains(clients.focus) ? FenceWorkload(clients, log: log.fences) : nil
+    rewrites = clients.focus == .rewrites ? RewriteWorkload(clients, model: log.rewrites) : nil
     sequences = SequenceWorkload(clients, log: log.sequences)
     snapshots = SnapshotWorkload(clients, log: log.snapshots)
   }
@@ -92,6 +95,7 @@ final class SQLWorkload {
       """)
     try snapshots.createSchema(connection)
     try fences?.createSchema(connection)
+    try rewrites?.createSchema(connection)
     if clients.focus == .triggers { try triggers.createSchema(connection) }
     if clients.focus == .triggers { try mutex.createSchema(connection) }
     if clients.focus == .exclusion { try exclusion.createSchema(connection) }
@@ -112,6 +116,7 @@ final class SQLWorkload {
 
   func act(_ connection: SQLConnection) throws(SQLError) {
     guard clients.phase == .primary || below(4) == 0 else {
+      if let rewrites { return try rewrites.check(connection, requiresAcknowledged: false) }
       return try below(2) == 0 && !clients.focus.readsSnapshots ? check(connection) : snapshots.check(connection)
     }
     switch clients.focus {
@@ -140,6 +145,7 @@ final class SQLWorkload {
     case .history: try history.act(connection)
     case .storage: try storage.act(connection)
     case .fences: try fences?.act(connection)
+    case .rewrites: try rewrites?.act(connection)
     case .reclaims: try reclaims.act(connection)
     case .planned: planned.act(connection)
     case .clientLeases: preconditionFailure("`LeaseWorkload` has clients of its own")
@@ -392,6 +398,7 @@ final class SQLWorkload {
     }
     rows.append(try runs.allRows(connection))
     if let fences { rows.append(try fences.allRows(connection)) }
+    if let rewrites { rows.append(try rewrites.contents(connection)) }
     try largeValues.check(connection)
     return rows + [try connection.query(LargeValueWorkload.contents)]
   }
@@ -425,6 +432,7 @@ final class SQLWorkload {
     try runs.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     try conversions.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     try fences?.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
+    try rewrites?.check(connection, requiresAcknowledged: !log.mayHaveLosses)
     log.finalConversions = try conversions.convertedTables(connection)
     try advisoryLocks.checkAtTheEnd(connection)
     if clients.focus == .triggers { try triggers.checkTables(connection) }
@@ -449,12 +457,13 @@ final class SQLWorkload {
     let clockTables = clients.focus == .clocks ? ClockWorkload.storedTables : 0
     let singleTables = [.paths, .handles, .neighbours, .history].contains(clients.focus) ? 1 : 0
     let exclusionTables = clients.focus == .exclusion ? ExclusionWorkload.tables.count : 0
+    let rewriteTables = try rewrites?.storedTables(connection) ?? 0
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
       try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
       + LargeValueWorkload.storedTables + exclusionTables + plannedTables + triggerTables + partitionTables
       + log.finalConversions.count + slotTables + storageTables + singleTables + cachedTables + expiryTables
-      + clockTables + connection.query("select from pg_index where not indisprimary").count
+      + clockTables + rewriteTables + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
   }

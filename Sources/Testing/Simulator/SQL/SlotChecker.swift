@@ -31,7 +31,7 @@ final class SlotChecker {
       bytes[offset..<offset + size].reduce(0) { (sum: UInt64, byte: UInt8) in sum << 8 | UInt64(byte) }
     }
 
-    /// The old row, the new row, or both. All values are integers as text.
+    /// The old row, the new row, or both. A value that is null, unchanged or not an integer is `Int.min`.
     var tuples: [[Int]] {
       var tuples: [[Int]] = []
       var offset = 5
@@ -40,6 +40,11 @@ final class SlotChecker {
         let count = number(at: offset + 1, size: 2)
         offset += 3
         for _ in 0..<count {
+          guard bytes[offset] == UInt8(ascii: "t") else {
+            values.append(.min)
+            offset += 1
+            continue
+          }
           let end = offset + 5 + Int(number(at: offset + 1, size: 4))
           values.append(Int(String(decoding: bytes[offset + 5..<end], as: UTF8.self)) ?? .min)
           offset = end
