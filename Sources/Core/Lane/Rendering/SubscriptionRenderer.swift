@@ -14,20 +14,21 @@ package struct SubscriptionRenderer {
     switch (result, command) {
     case (.tooMany, _):
       return Reply(Problem(.tooLarge, "The limit of \(Subscription.countMax) bookmarks is reached. Drop one."))
-    case (.exists, .create(let name, _, _)): return Reply(.subscriptionExists(name))
-    case (.notFound, .acknowledge(let name, _)), (.notFound, .drop(let name)), (.notFound, .move(let name, _)),
+    case (.exists, .create(let name, _, _, _)): return Reply(.subscriptionExists(name))
+    case (.notFound, .acknowledge(let name, _)), (.notFound, .drop(let name)), (.notFound, .move(let name, _, _)),
       (.notFound, .recordBackup(let name, _, _)):
       return Reply(.subscriptionNotFound(name))
     case (.cursorInFuture, _):
       return Reply(Problem(.invalidArgument, "The cursor is in the future. Use the timestamp of a checkpoint."))
-    case (_, .create(let name, _, _)):
+    case (_, .create(let name, _, _, _)):
       var reply = describe(name)
       (reply.outcome, reply.resource) = (.created, .subscription(name))
       return reply
     case (_, .acknowledge(let name, _)): return describe(name)
-    case (_, .renew(let table, _, _, _)):
+    case (_, .renew(let table, _, _, _, let coversDatabase)):
+      let name = Subscription.temporaryName(for: table, coversDatabase: coversDatabase)
       var reply = Reply(outcome: .result)
-      reply.snapshot = lane.catalog.subscription(named: Subscription.temporaryName(for: table))?.createdAt
+      reply.snapshot = lane.catalog.subscription(named: name)?.createdAt
       return reply
     default: return Reply(outcome: .done)
     }

@@ -152,7 +152,10 @@ final class RequestDispatcher {
     case .subscription(.replace(let table, let timestamp)) where retiredTables.admits(table):
       lane.commands.subscription(.retire(table, replacedAt: timestamp))
     case .subscription(let command):
-      if case .renew(_, _, _, .some) = command { try catalog.require(.fourth, for: "The owner of a feed's bookmark") }
+      if command.changesCoverage { try catalog.require(.fourth, for: "A feed of a partitioned table") }
+      if case .renew(_, _, _, .some, _) = command {
+        try catalog.require(.fourth, for: "The owner of a feed's bookmark")
+      }
       if case .recordBackup = command { try catalog.require(.fourth, for: "The result of a backup") }
       try retention.admit(command)
       lane.commands.subscription(command)

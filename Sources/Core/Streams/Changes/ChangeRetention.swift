@@ -66,7 +66,9 @@ package final class ChangeRetention {
 
   /// Has the leaders check their indexes. A cursor that has advanced matters only to those with entries.
   private func subscriptionsChanged() {
-    let coversSameTables = seen.elementsEqual(lane.catalog.subscriptions) { $0.table == $1.table && $0.name == $1.name }
+    let coversSameTables = seen.elementsEqual(lane.catalog.subscriptions) {
+      $0.table == $1.table && $0.name == $1.name && $0.coversDatabase == $1.coversDatabase
+    }
     seen = lane.catalog.subscriptions
     for replica in replicaSet.replicas where replica.isLeader {
       let index = replica.machine.totals.changes

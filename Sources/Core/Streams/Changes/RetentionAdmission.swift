@@ -49,13 +49,13 @@ package final class RetentionAdmission {
     let name: String
     let owner: String
     switch command {
-    case .create(let created, _, let user):
+    case .create(let created, _, let user, _):
       name = created
       owner = user
-    case .renew(let table, _, _, let user):
-      name = Subscription.temporaryName(for: table)
+    case .renew(let table, _, _, let user, let coversDatabase):
+      name = Subscription.temporaryName(for: table, coversDatabase: coversDatabase)
       owner = user ?? ""
-    case .acknowledge, .drop, .move, .retain, .release, .replace, .retire, .recordBackup: return
+    case .acknowledge, .drop, .move, .redirect, .narrow, .retain, .release, .replace, .retire, .recordBackup: return
     }
     guard lane.catalog.subscription(named: name) == nil else { return }
     try admit(

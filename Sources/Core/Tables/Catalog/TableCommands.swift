@@ -51,7 +51,7 @@ struct TableCommands {
       let table = Table(description, like: area.catalog.tableIndex.last)
       var placement = InitialPlacement(table: table.id, initialVoters: voters)
       placement.createdAt = version
-      placement.isCaptured = area.catalog.subscriptions.contains { $0.covers(description) }
+      placement.isCaptured = area.catalog.subscriptions.contains { $0.covers(description, in: area.catalog) }
       placement.lineage = lineage ?? version
       if lineage != nil, !description.isParent { placement.state = .pending }
       guard try stagePut(table, placement, version) else { return .malformed }
@@ -142,7 +142,7 @@ struct TableCommands {
       try subscriptions.raiseChangeHorizon(to: droppedAt, version)
       // Slots ignore the horizon, because the drops in other databases raise it too.
       try subscriptions.removeSubscriptions(
-        where: { $0.isForSlot && $0.cursor < droppedAt && $0.covers(table.description) }, version)
+        where: { $0.isForSlot && $0.cursor < droppedAt && $0.covers(table.description, in: area.catalog) }, version)
     }
     return .tableDropped(id)
   }

@@ -21,15 +21,18 @@ struct SubscriptionCommands {
       return .malformed
     }
     switch command {
-    case .create(let name, let table, let owner):
+    case .create(let name, let table, let owner, let coversDatabase):
       guard area.catalog.subscription(named: name) == nil else { return .subscription(.exists) }
       guard table.map({ area.catalog.placement($0)?.state == .ready }) ?? true else { return .tableNotFound }
       return try stage(
-        Subscription(name: name, table: table, owner: owner, createdAt: version, cursor: version), version)
-    case .renew(let table, let position, let period, let owner):
+        Subscription(
+          name: name, table: table, owner: owner, createdAt: version, cursor: version, coversDatabase: coversDatabase),
+        version)
+    case .renew(let table, let position, let period, let owner, let coversDatabase):
       guard table.map({ area.catalog.placement($0)?.isDropping == false }) ?? true else { return .tableNotFound }
       let subscription = renewed(
-        table, for: owner ?? "", at: min(position ?? version, version), UInt64(period), version)
+        table, coversDatabase: coversDatabase, for: owner ?? "", at: min(position ?? version, version), UInt64(period),
+        version)
       return try stage(subscription, version)
     case .acknowledge(let name, let cursor):
       guard var subscription = area.catalog.subscription(named: name) else { return .subscription(.notFound) }
@@ -40,11 +43,20 @@ struct SubscriptionCommands {
       guard area.catalog.subscription(named: name) != nil else { return .subscription(.notFound) }
       try removeSubscriptions(where: { Name($0.name) == Name(name) }, version)
       return .subscription(.done)
-    case .move(let name, let table):
+    case .move(let name, let table, let coversDatabase):
       guard let owner = area.catalog.subscription(named: name)?.owner else { return .subscription(.notFound) }
       guard area.catalog.placement(table)?.state == .ready else { return .tableNotFound }
       return try stage(
-        Subscription(name: name, table: table, owner: owner, createdAt: version, cursor: version), version)
+        Subscription(
+          name: name, table: table, owner: owner, createdAt: version, cursor: version, coversDatabase: coversDatabase),
+        version)
+    case .redirect(let old, let new): return try redirect(from: old, to: new, version)
+    case .narrow(let name, let table):
+      guard var subscription = area.catalog.subscription(named: name), subscription.table == table else {
+        return .subscription(.done)
+      }
+      subscription.coversDatabase = false
+      return try stage(subscription, version)
     case .recordBackup(let name, let kind, let outcome):
       guard area.catalog.subscription(named: name) != nil else { return .subscription(.notFound) }
       var result =
@@ -61,16 +73,34 @@ struct SubscriptionCommands {
     }
   }
 
+  private func redirect(from old: TableID, to new: TableID, _ version: Timestamp) throws(PrepareFailure)
+    -> CommandResult
+  {
+    guard area.catalog.placement(new)?.state == .ready else { return .tableNotFound }
+    for var subscription in area.catalog.subscriptions where subscription.table == old {
+      // The name of a temporary subscription has its table.
+      guard old == new || !subscription.isTemporary else { continue }
+      // Shards are started for a subscription as of its creation. A leader whose catalog is older then cannot stop them.
+      if !subscription.coversDatabase { subscription.createdAt = version }
+      subscription.coversDatabase = true
+      subscription.table = new
+      _ = try stage(subscription, version)
+    }
+    return .subscription(.done)
+  }
+
   private func renewed(
-    _ table: TableID?, for owner: String, at position: Timestamp, _ period: UInt64, _ version: Timestamp
+    _ table: TableID?, coversDatabase: Bool, for owner: String, at position: Timestamp, _ period: UInt64,
+    _ version: Timestamp
   )
     -> Subscription
   {
-    let name = Subscription.temporaryName(for: table)
+    let name = Subscription.temporaryName(for: table, coversDatabase: coversDatabase)
     let clock = area.totals.history.clock
     var subscription =
       area.catalog.subscription(named: name)
-      ?? Subscription(name: name, table: table, owner: owner, createdAt: version, cursor: position)
+      ?? Subscription(
+        name: name, table: table, owner: owner, createdAt: version, cursor: position, coversDatabase: coversDatabase)
     var lease = subscription.lease ?? Subscription.Lease(lowest: position, since: clock, until: 0)
     if clock - lease.since >= period {
       subscription.cursor = lease.lowest
