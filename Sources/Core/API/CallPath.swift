@@ -81,7 +81,7 @@ package enum CallPath {
     case .dropTable(let name): return catalog.table(named: name)?.id.isSystem == true ? nil : .definitions
     case .describeTable(let name):
       return refusal(ofTable: name) ?? (catalog.hasOtherReplicas(name) ? .definitions : nil)
-    case .feed(.subscribe(_, let name?, _)): return refusal(ofFeedOn: name)
+    case .feed(.subscribe(_, let name?, _, _)): return refusal(ofFeedOn: name)
     case .feed(.open(let options)):
       // A table of SQL may have had the name at the cursor. A feed of all tables may meet the first one at any time.
       guard options.after == nil || !catalog.hasSQLTables, let name = options.table, !isKeyValueName(name) else {

@@ -10,9 +10,11 @@ package enum FeedCall: Equatable, Sendable {
   /// Returns the next page, after waiting for about a second if nothing happens. Repeating the call is safe.
   case next(FeedCursor)
   /// Creates a named subscription for one table, or for all. For a slot's subscription, repeating the call is safe.
-  case subscribe(name: String, table: String?, owner: String)
+  case subscribe(name: String, table: String?, owner: String, coversDatabase: Bool = false)
   /// Starts a named subscription again at the present, on the table that has replaced its own.
-  case resubscribe(name: String, table: String)
+  case resubscribe(name: String, table: String, coversDatabase: Bool = false)
+  /// Makes the subscriptions of a table cover its database, whose shards are then capturing. Repeating the call is safe.
+  case coverDatabase(of: TableID)
   /// Lists the named subscriptions of one user.
   case listSubscriptions(owner: String)
   /// Returns the `BacklogSize` of a named subscription after a timestamp. It fails as a feed from there would if changes are gone.
@@ -20,7 +22,7 @@ package enum FeedCall: Equatable, Sendable {
 
   package var isWrite: Bool {
     switch self {
-    case .subscribe, .resubscribe: true
+    case .subscribe, .resubscribe, .coverDatabase: true
     case .open, .next, .listSubscriptions, .measure: false
     }
   }
@@ -29,7 +31,7 @@ package enum FeedCall: Equatable, Sendable {
     switch self {
     case .open(let options): !options.selections.isEmpty
     case .next(let cursor): cursor.isForWatchers
-    case .subscribe, .resubscribe, .listSubscriptions, .measure: false
+    case .subscribe, .resubscribe, .coverDatabase, .listSubscriptions, .measure: false
     }
   }
 }
@@ -86,11 +88,33 @@ package struct FeedOptions: Equatable, Sendable {
   package var user = ""
   /// The keys of the feed's watchers, which a session converts to `FeedPage.ranges`. The feed still has all changes of its table.
   package var selections: [KeySelection] = []
-  /// If set, the snapshot has only these rows of the span's table.
-  package var snapshotSpan: ChangeSpan?
+  /// If set, the snapshot has only these rows. Each span has one of the feed's tables.
+  package var snapshotSpans: [ChangeSpan]?
+  /// If a session has set these, they become `FeedCursor.table` and `FeedCursor.members`.
+  package var anchor: TableID?
+  package var members: FeedMembers?
+  /// See `FeedCursor.hashesWatchedKeys`.
+  package var hashesWatchedKeys = false
 
   package init(table: String? = nil, subscription: String? = nil, after: Timestamp? = nil, snapshot: Bool = false) {
     (self.table, self.subscription, self.after, startsWithSnapshot) = (table, subscription, after, snapshot)
+  }
+}
+
+/// The stored tables that hold the rows of a feed's table, if that is partitioned or has got other storage (Docs/Decisions/0339). A
+/// session finds them in SQL's catalog, and checks them again after the first page of each round.
+package struct FeedMembers: Equatable, Sendable {
+  /// Sorted.
+  package var tables: [TableID]
+  /// The last timestamp at which these tables hold the rows. No round passes it. Nil if no later change is known.
+  package var through: Timestamp?
+  /// The version of SQL's catalog in which they were found.
+  package var catalogVersion: [UInt8]?
+
+  package init(_ tables: [TableID] = [], through: Timestamp? = nil, catalogVersion: [UInt8]? = nil) {
+    self.tables = tables
+    self.through = through
+    self.catalogVersion = catalogVersion
   }
 }
 
@@ -121,6 +145,8 @@ package struct FeedCursor: Equatable, Sendable {
 
   /// Nil stands for all tables.
   package var table: TableID?
+  /// If set, the feed reads these instead of `table`, and its subscription covers that table's database.
+  package var members: FeedMembers?
   package var subscription: String?
   /// See `FeedOptions.user`.
   package var user = ""
@@ -128,6 +154,8 @@ package struct FeedCursor: Equatable, Sendable {
   package var isForLink = false
   /// Whether the feed serves watches, which apply row-level security where other feeds are refused.
   package var isForWatchers = false
+  /// Whether the watchers' ranges are those of a hashed table. Their encoding stays the same when the table gets other storage.
+  package var hashesWatchedKeys = false
   /// A feed that does not follow ends at the first checkpoint from `end` on.
   package var follows = true
   package var end: Timestamp?
@@ -145,6 +173,9 @@ package struct FeedCursor: Equatable, Sendable {
   package var backlog: FeedPage?
 
   package init() {}
+
+  /// The stored tables that the feed reads. Nil stands for all.
+  package var storedTables: [TableID]? { members?.tables ?? table.map { [$0] } }
 }
 
 /// One line of a change feed. Each has a timestamp, and a wall-clock time that is at most about a second later.
@@ -175,7 +206,7 @@ package struct SQLChange: Sendable {
   package var scope: TableScope
   package var content: Content
   package var mark: TimeMark
-  /// For a row: its key in the stored table.
+  /// For a row of a watch: its key in the encoding of the watchers' ranges.
   package var storedKey: [UInt8]?
 
   package init(table: String, scope: TableScope, _ content: Content, at mark: TimeMark) {

@@ -34,6 +34,8 @@ package enum CatalogKey: Hashable, Sendable {
   case droppedDatabase(String)
   /// Written whenever a table gets or loses this name by being renamed or moved. The name is empty if the schema was renamed.
   case renamed(schema: String, table: String)
+  /// Written whenever rows enter or leave the table with this OID in a way that its change feeds cannot show (`FeedResets`).
+  case reset(OID)
   /// A page of the queue of notifications, or without a slot its head.
   case notifications(slot: Int?)
   /// The `SubscriptionPosition` of the subscription with this OID.
@@ -75,6 +77,7 @@ package enum CatalogKey: Hashable, Sendable {
     case .counter(let id): "counter/\(id)"
     case .droppedDatabase(let token): "dropped/\(token)"
     case .renamed(let schema, let table): "renamed/\(schema)/\(table)"
+    case .reset(let oid): "reset/\(oid)"
     }
   }
 
@@ -87,6 +90,7 @@ package enum CatalogKey: Hashable, Sendable {
     case ("allocator", _): self = .allocator
     case ("object", let oid?): self = parts.count == 2 ? .object(oid) : .statistics(oid)
     case ("retired", let id?): self = .retired(id)
+    case ("reset", let oid?): self = .reset(oid)
     case ("retained", let id?): self = .retained(id)
     case ("build", let oid?): self = .build(oid)
     case ("restore", let id?): self = .restore(id)

@@ -38,7 +38,8 @@
 // - Copy/: the formats of COPY.
 // - Replication/: the commands of a replication connection.
 // - Explain/: plans as text.
-// - Changes/: the large values of changed rows, for logical decoding and the feeds of the row API.
+// - Changes/: the large values of changed rows, for logical decoding and the feeds of the row API, and what those feeds need
+//   from a schema change.
 // - State/: the engine, the session with its identity and its client of the node, settings, notices and cursors.
 // - Transaction/: the transaction, with its catalog, its table locks and its savepoints.
 // - AdvisoryLocks/: the advisory locks of a session and of its transaction.

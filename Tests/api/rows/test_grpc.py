@@ -612,6 +612,22 @@ class Services(Case):
         events = services.ChangesStub(nodes[3].channel).Watch(fs.WatchRequest(table="in_sql", snapshot=True, no_follow=True))
         self.assertEqual([event.change.key for event in events if event.HasField("change")], [key("a"), key("b")])
 
+    def test_partitioned_tables_have_changes(self):
+        def sql(statement):
+            list(services.SQLStub(nodes[2].channel).Execute(fs.ExecuteRequest(statement=statement)))
+
+        sql("create table parted (k text primary key, int64 bigint) partition by list (k)")
+        self.addCleanup(sql, "drop table parted")
+        sql("create table parted_a partition of parted for values in ('a')")
+        sql("create table parted_rest partition of parted default")
+        sql("insert into parted values ('a', 1), ('b', 2)")
+        changes = nodes[3].changes
+        for events, names in (
+                (changes.Watch(fs.WatchRequest(table="parted", snapshot=True, no_follow=True)), "ab"),
+                (changes.WatchKeys(fs.WatchKeysRequest(table="parted", key=key("b"), snapshot=True, no_follow=True)), "b")):
+            found = [(event.change.table, event.change.key) for event in events if event.HasField("change")]
+            self.assertCountEqual(found, [("parted", key(name)) for name in names])
+
     def test_values_round_trip_in_key_value_storage(self):
         types = {"float64": "float8", "int64": "int8", "bytes": "bytea"}
         columns = ", ".join(f'"{kind}" {types.get(kind, kind)}' for kind in VALUES)

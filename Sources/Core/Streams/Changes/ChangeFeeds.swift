@@ -68,8 +68,13 @@ package final class ChangeFeeds {
         run.events = backlog.events
         run.finish(isLast: backlog.isLast)
       }
-    case .subscribe(let name, let table, let owner): run.refreshCatalog { self.subscribe(name, to: table, owner, run) }
-    case .resubscribe(let name, let table): run.refreshCatalog { self.resubscribe(name, to: table, run) }
+    case .subscribe(let name, let table, let owner, let coversDatabase):
+      if coversDatabase { run.cursor.members = FeedMembers() }
+      run.refreshCatalog { self.subscribe(name, to: table, owner, run) }
+    case .resubscribe(let name, let table, let coversDatabase):
+      if coversDatabase { run.cursor.members = FeedMembers() }
+      run.refreshCatalog { self.resubscribe(name, to: table, run) }
+    case .coverDatabase(let table): coverDatabase(of: table, run)
     case .listSubscriptions(let owner):
       run.refreshCatalog { self.router.finish(handle, self.renderer.list(ownedBy: owner)) }
     case .measure(let name, let after): run.refreshCatalog { self.measure(name, after: after, run) }
@@ -83,7 +88,8 @@ package final class ChangeFeeds {
     guard lane.catalog.subscription(named: name) == nil else { return run.fail(.subscriptionExists(name)) }
     run.cursor.user = owner
     do throws(Problem) { run.cursor.table = try table.map(findTable) } catch { return run.fail(error) }
-    startSubscription(.create(name: name, table: run.cursor.table, owner: owner), run)
+    startSubscription(
+      .create(name: name, table: run.cursor.table, owner: owner, coversDatabase: run.cursor.coversDatabase), run)
   }
 
   /// A temporary subscription would make all databases capture, so the slot's own comes first. Its changes are therefore
@@ -110,7 +116,18 @@ package final class ChangeFeeds {
     do throws(Problem) { id = try findTable(table) } catch { return run.fail(error) }
     run.cursor.table = id
     run.cursor.user = lane.catalog.subscription(named: name)?.owner ?? ""
-    startSubscription(.move(name: name, to: id), run)
+    startSubscription(.move(name: name, to: id, coversDatabase: run.cursor.coversDatabase), run)
+  }
+
+  private func coverDatabase(of table: TableID, _ run: FeedRun) {
+    run.ask(.subscription(.redirect(from: table, to: table))) { [self] _ in
+      run.refreshCatalog { [self] in
+        let finish: () -> Void = { self.router.finish(run.handle, Reply(outcome: .done)) }
+        let covering = lane.catalog.subscriptions.filter { $0.table == table && $0.coversDatabase }
+        guard let latest = covering.max(by: { $0.createdAt < $1.createdAt }) else { return finish() }
+        startShards(ofDatabaseFor: latest, run, then: finish)
+      }
+    }
   }
 
   /// The temporary subscription keeps the shards capturing until the command has been applied.
@@ -124,6 +141,8 @@ package final class ChangeFeeds {
   private func open(_ options: FeedOptions, _ run: FeedRun) {
     (run.cursor.follows, run.cursor.isForLink) = (options.follows, options.isForLink)
     run.cursor.user = options.user
+    run.cursor.members = options.members
+    run.cursor.hashesWatchedKeys = options.hashesWatchedKeys
     let after: Timestamp?
     do throws(Problem) { after = try position(of: options, &run.cursor) } catch { return run.fail(error) }
     if let after {
@@ -143,14 +162,14 @@ package final class ChangeFeeds {
   private func position(of options: FeedOptions, _ cursor: inout FeedCursor) throws(Problem) -> Timestamp? {
     guard let name = options.subscription else {
       guard let table = options.table else { return options.after }
-      cursor.table = droppedTable(table, after: options.after)
+      cursor.table = options.anchor ?? droppedTable(table, after: options.after)
       if cursor.table == nil { cursor.table = try findTable(table) }
       return options.after
     }
     guard let subscription = lane.catalog.subscription(named: name), !subscription.isTemporary else {
       throw .subscriptionNotFound(name)
     }
-    (cursor.table, cursor.subscription) = (subscription.table, name)
+    (cursor.table, cursor.subscription) = (options.anchor ?? subscription.table, name)
     guard options.after ?? subscription.cursor >= subscription.cursor else {
       throw .cursorTooOld(because: "the bookmark has acknowledged a later checkpoint")
     }
@@ -180,7 +199,28 @@ package final class ChangeFeeds {
   /// Renews the temporary subscription, and makes sure that all shards of the feed's tables are capturing.
   private func startCapturing(_ run: FeedRun, then done: @escaping () -> Void) {
     renew(run, at: nil) { [self] created in
-      run.refreshCatalog { self.startShards(for: created, run, then: done) }
+      run.refreshCatalog { [self] in
+        guard run.cursor.coversDatabase else { return startShards(for: created, run, then: done) }
+        let name = Subscription.temporaryName(for: run.cursor.table, coversDatabase: true)
+        guard let subscription = lane.catalog.subscription(named: name) else { return run.fail(.droppedChangesAreGone) }
+        startShards(ofDatabaseFor: subscription, run, then: done)
+      }
+    }
+  }
+
+  /// Starts all shards of the database, because a future partition can join any of its groups.
+  private func startShards(ofDatabaseFor subscription: Subscription, _ run: FeedRun, then done: @escaping () -> Void) {
+    let catalog = lane.catalog
+    let covered = catalog.placements(of: nil, after: .zero).filter {
+      $0.droppedAt == nil && subscription.covers($0.table, in: catalog)
+    }
+    let parts = catalog.shardParts(of: covered.map(\.table))
+    let known = Set(parts.map(\.shard))
+    let others = catalog.sharedShards.filter {
+      !known.contains($0) && subscription.covers(TableID(of: $0), in: catalog)
+    }
+    run.cover(parts.map(\.span), with: { .start(subscription.createdAt) }, { _ in }) {
+      run.startCapturing(groups: others, for: subscription.createdAt, then: done)
     }
   }
 
@@ -215,7 +255,9 @@ package final class ChangeFeeds {
         if !run.cursor.isForLink { tables.removeAll { FenceMarker.isName(lane.catalog.table($0)?.name ?? "") } }
         removeRetainedStorage(from: tables, at: timestamp, run) { [self] tables in
           (round.isSnapshot, round.parts) = (true, tables.map { .init(ChangeSpan([$0])) })
-          if let span = options.snapshotSpan, span.tables == tables { round.parts = [.init(span)] }
+          if let spans = options.snapshotSpans, spans.allSatisfy({ tables.contains($0.tables[0]) }) {
+            round.parts = spans.map { .init($0) }
+          }
           if run.cursor.table == nil { round.created = tables }
           run.cursor.round = round
           proceed(run)
@@ -250,7 +292,10 @@ package final class ChangeFeeds {
     let period = (settings.retention + settings.renewalInterval + lane.settings.systemAdvanceInterval).wholeMilliseconds
     run.cursor.renewAt = lane.now + settings.renewalInterval
     let owner = lane.catalog.clusterVersion >= .fourth && !run.cursor.user.isEmpty ? run.cursor.user : nil
-    run.ask(.subscription(.renew(table: run.cursor.table, position: position, period: period, owner: owner))) { reply in
+    let command = SubscriptionCommand.renew(
+      table: run.cursor.table, position: position, period: period, owner: owner,
+      coversDatabase: run.cursor.coversDatabase)
+    run.ask(.subscription(command)) { reply in
       guard let created = reply.snapshot else { return run.fail(.unexpectedResponse) }
       done(created)
     }
@@ -272,6 +317,9 @@ package final class ChangeFeeds {
 
   /// Returns the feed's tables that exist after its last checkpoint.
   private func placements(of cursor: FeedCursor) -> [InitialPlacement] {
+    if let members = cursor.members {
+      return members.tables.flatMap { lane.catalog.placements(of: $0, after: cursor.after) }
+    }
     let all = lane.catalog.placements(of: cursor.table, after: cursor.after)
     guard let slot = slot(of: cursor) else { return all }
     return all.filter { slot.covers($0.table, in: lane.catalog) }
@@ -292,7 +340,10 @@ package final class ChangeFeeds {
   /// Finds out which of the feed's shards have changed. `done` gets nil if all are to be polled.
   private func surveyShards(_ run: FeedRun, then done: @escaping (ChangeMap?) -> Void) {
     // Polling a shared shard visits each of its tables, so a feed of all tables always takes the survey.
-    let isCheaperToPoll = run.cursor.table.map { lane.catalog.servingShards(of: $0).count < survey.requestCount }
+    let shardCount =
+      run.cursor.members.map { lane.catalog.shardParts(of: $0.tables).count }
+      ?? run.cursor.table.map { lane.catalog.servingShards(of: $0).count }
+    let isCheaperToPoll = shardCount.map { $0 < survey.requestCount }
     guard isCheaperToPoll != true else { return done(nil) }
     survey.take { if run.isWanted { done($0) } }
   }
@@ -314,6 +365,11 @@ package final class ChangeFeeds {
     run.cursor.subscription = subscription
     run.cursor.table = lane.catalog.subscription(named: subscription)?.table
     run.cursor.after = after
+    let covering = lane.catalog.subscription(named: subscription).flatMap { $0.coversDatabase ? $0 : nil }
+    if let covering {
+      let all = lane.catalog.placements(of: nil, after: after).map(\.table)
+      run.cursor.members = FeedMembers(all.filter { covering.covers($0, in: lane.catalog) })
+    }
     surveyShards(run) { [self] map in
       if let problem = gap(before: run.cursor) { return run.fail(problem) }
       guard Generation(of: after) >= lane.appliedGeneration else {
@@ -322,7 +378,8 @@ package final class ChangeFeeds {
       let spans = changedSpans(of: run.cursor, in: map)
       let limit = settings.retainedBytesMax
       var size = BacklogSize(limit: limit)
-      run.cover(spans, with: { .resolve(after: after, through: after) }, { _ in }) {
+      // Only SQL's catalog shows which shards of the database such a subscription cannot do without.
+      run.cover(covering == nil ? spans : [], with: { .resolve(after: after, through: after) }, { _ in }) {
         run.cover(spans, with: { .measure(after: after) }) {
           size.add(shardBytes: $0.bytes ?? 0, limit: limit)
         } then: {
@@ -350,6 +407,9 @@ package final class ChangeFeeds {
     if let name = cursor.subscription, catalog.subscription(named: name) == nil { return .subscriptionNotFound(name) }
     if let slot = slot(of: cursor) {
       return cursor.after < slot.cursor ? .cursorTooOld(because: "the slot has advanced") : nil
+    }
+    if let members = cursor.members {
+      return members.tables.allSatisfy { catalog.placement($0)?.isDropping == false } ? nil : .droppedChangesAreGone
     }
     guard let table = cursor.table else { return cursor.after < catalog.changeHorizon ? .droppedChangesAreGone : nil }
     guard let placement = catalog.placement(table), !placement.isDropping else { return .droppedChangesAreGone }
@@ -393,6 +453,7 @@ package final class ChangeFeeds {
     let isStable = run.cursor.table == nil && after >= currentScope().stableAfter
     let tables = isStable ? [] : placements(of: run.cursor)
     var round = planned
+    if let last = run.cursor.members?.through { round.through = max(after, min(round.through, last)) }
     // A round ends at a drop, because a later table may have the same name.
     round.through = tables.compactMap(\.droppedAt).reduce(round.through, min)
     if run.cursor.isForLink { round.through = tables.map(\.createdAt).filter { $0 > after }.reduce(round.through, min) }
@@ -415,6 +476,11 @@ package final class ChangeFeeds {
       round.created = tables.filter { after < $0.createdAt && $0.createdAt <= round.through }.map(\.table)
       round.parts = changed.filter { $0.first <= round.through }.map { .init($0.span) }
       round.dropped = tables.first { $0.droppedAt == round.through }?.table
+      if run.cursor.members != nil {
+        // The session derives the end of such a feed from SQL's catalog.
+        round.created = []
+        round.dropped = nil
+      }
       let isEmpty = round.created.isEmpty && round.parts.isEmpty && round.dropped == nil
       // The tables that replace them have the same names and the same timestamp, so these drops come first.
       if round.through > after, !ending.isEmpty, run.cursor.table == nil {
@@ -424,7 +490,8 @@ package final class ChangeFeeds {
         round.dropped = nil
       }
       run.cursor.pollAt = nextPoll(after: round, isEmpty: isEmpty, polled: spans, begunAt: begunAt)
-      if isEmpty, run.cursor.follows, run.cursor.pollAt < run.cursor.checkpointAt {
+      let needsSession = run.cursor.members?.through.map { $0 <= round.through } ?? false
+      if isEmpty, !needsSession, run.cursor.follows, run.cursor.pollAt < run.cursor.checkpointAt {
         run.cursor.after = round.through
       } else {
         run.cursor.round = round
@@ -514,6 +581,10 @@ package final class ChangeFeeds {
     let hasCaughtUp = !run.cursor.follows && round.through >= run.cursor.end ?? .zero
     run.finish(isLast: hasCaughtUp || round.dropped != nil && run.cursor.table != nil)
   }
+}
+
+extension FeedCursor {
+  fileprivate var coversDatabase: Bool { members != nil }
 }
 
 extension FeedCursor.Round {

@@ -109,7 +109,7 @@ package final class WatchHub {
   package var usage: [LimitUsage] { watchers.usage + readerPool.usage }
   package var awaitsReplies: Bool { !calls.isEmpty }
   /// The tables whose changes `noteChange` should report, in order.
-  package var tables: [TableID] { Set(readers.map(\.source.table)).sorted() }
+  package var tables: [TableID] { Set(readers.lazy.flatMap(\.tables)).sorted() }
 
   package static func isOwn(_ id: RequestID) -> Bool { id.rawValue & 0xFFFF_FFFF == requestSlot }
 
@@ -160,7 +160,7 @@ package final class WatchHub {
 
   /// Has the readers of a table start a round soon. Without this call, they poll.
   package func noteChange(of table: TableID) {
-    for reader in readers where reader.source.table == table && !reader.isSignalled {
+    for reader in readers where !reader.isSignalled && reader.tables.contains(table) {
       reader.isSignalled = true
       nextDeadline = .zero
     }

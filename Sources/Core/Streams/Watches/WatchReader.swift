@@ -53,6 +53,8 @@ final class WatchReader {
   let scope: TableScope
   let claimant: Claimant
   private(set) var position = Position()
+  /// The stored tables that the feed reads now. They differ from that of `source` if the table is partitioned or has got other storage.
+  private(set) var tables: [TableID]
   var fetch = Fetch.none
   /// When the last round began, and whether the table may have changed since.
   var roundBegunAt = Instant.zero
@@ -75,6 +77,7 @@ final class WatchReader {
   init(of table: TableID, in scope: TableScope, for claimant: Claimant, seed: UInt64, at now: Instant) {
     index = RangeIndex(seed: seed)
     source = Source(table: table, scope: WatchScope(scope))
+    tables = [table]
     self.scope = scope
     self.claimant = claimant
     idleCheckpointAt = now + Self.idleCheckpointInterval
@@ -123,6 +126,7 @@ final class WatchReader {
   func splitOffBlocked(seed: UInt64, at now: Instant) -> WatchReader {
     let reader = WatchReader(of: source.table, in: scope, for: claimant, seed: seed, at: now)
     reader.position = position
+    reader.tables = tables
     for watcher in blockedWatchers { reader.add(watcher, for: remove(watcher)) }
     return reader
   }
@@ -151,6 +155,11 @@ final class WatchReader {
     position = Position(
       cursor: page.next, checkpoint: batch.checkpoint ?? position.checkpoint, isAtCheckpoint: batch.checkpoint != nil,
       horizon: max(position.horizon, batch.latest), receivedAt: now)
+    if let members = page.cursor.members?.tables {
+      tables = members
+    } else if let table = page.cursor.table, tables.count != 1 || tables[0] != table {
+      tables = [table]
+    }
     var matches: [(watcher: Watcher, rows: Range<Int>)] = []
     index.forEach(containing: batch.keys) { matches.append(($0, $1)) }
     recipients = []

@@ -29,6 +29,7 @@ package struct TableDescriptor: Codable, Sendable {
     var parents: [OID]? = nil
     var children: [OID]? = nil
     var typedStorage: StoredDescription? = nil
+    var lastCopy: CopiedStorage? = nil
     var sharding: Sharding? = nil
     var hints: StorageHints?
     var materialized: MaterializedQuery?
@@ -41,7 +42,7 @@ package struct TableDescriptor: Codable, Sendable {
     var isGeneratedPartition: Bool?
 
     private enum CodingKeys: CodingKey {
-      case partitionKey, partitionOf, parents, children, publications, typedStorage, sharding
+      case partitionKey, partitionOf, parents, children, publications, typedStorage, sharding, lastCopy
       case temporaryGrants, expiryColumn, isExpiryRevoked, expiryOptions, rewrite, isGeneratedPartition
       case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
@@ -200,6 +201,12 @@ package struct TableDescriptor: Codable, Sendable {
   package var revision: UInt32 {
     get { fields.value.revision }
     set { fields.value.revision = newValue }
+  }
+  /// The last storage that an online rewrite has given the table, which may have been replaced since. It is recorded from cluster
+  /// version 4.
+  package var lastCopy: CopiedStorage? {
+    get { fields.value.lastCopy }
+    set { fields.value.lastCopy = newValue }
   }
   /// Set for a table whose named storage has been replaced.
   package var conversion: ConversionDescriptor? {

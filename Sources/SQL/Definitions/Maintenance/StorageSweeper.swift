@@ -129,6 +129,7 @@ package final class StorageSweeper {
     let (rows, now) = try session.node.autonomously { storage in
       (try CatalogReader(table, in: storage, session.node).rows(keys), storage.beginTimestamp ?? .zero)
     }
+    try redirectBookmarks(among: distinct, token: token, in: table)
     try removeFinishedSubscriptions(among: distinct, token: token, in: table)
     var unused: [Table] = []
     for case (.claim(let id), nil) in zip(keys, rows) { unused += storedTables(token: token, id: id) }
@@ -257,8 +258,13 @@ package final class StorageSweeper {
     var needed = Set(
       directory.retained.compactMap { StorageName.parse($0.name) }.filter { $0.token == token }.map(\.id))
     let lineages = Set(directory.retained.compactMap { retention.lineage(of: $0.id)?.rawValue })
+    // The tables that can have a `CatalogKey.reset`, by the id of their last storage. Never iterated.
+    var dropped: [OID: OID] = [:]
     for case (let id, let row?) in zip(ids, rows) {
       let record = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
+      if record.isReplaced == false, record.leaves != nil || record.table.lastCopy != nil {
+        dropped[id] = record.table.oid
+      }
       guard let lineage = record.lineage else { continue }
       let current = directory.table(named: record.table.storage).flatMap { retention.lineage(of: $0.id) }
       if lineages.contains(lineage) || current?.rawValue == lineage { needed.insert(id) }
@@ -266,7 +272,7 @@ package final class StorageSweeper {
     let unused = retired.filter { id in
       !needed.contains(id) && directory.tables(withPrefix: StorageName.start(token: token, id: id)).isEmpty
     }
-    try delete(unused.map(CatalogKey.retired), in: table)
+    try delete(unused.map(CatalogKey.retired) + unused.compactMap { dropped[$0] }.map(CatalogKey.reset), in: table)
     let followed = Set(retention.subscriptions.compactMap(storage).filter { $0.token == token }.map(\.id))
     return retired.filter { followed.contains($0) }
   }
@@ -344,6 +350,22 @@ package final class StorageSweeper {
       .map(\.cursor)
     guard let oldest = cursors.min() else { return false }
     return try oldest < state(of: .droppedDatabase(token), in: table).version ?? .zero
+  }
+
+  /// Moves the bookmarks of storage whose rows an online rewrite has copied to the table's present storage.
+  private func redirectBookmarks(among candidates: Set<CatalogKey>, token: String, in table: CatalogTable) throws {
+    for subscription in retention.subscriptions where !subscription.isTemporary {
+      guard let old = subscription.table, case (token, let id?)? = storage(of: subscription),
+        candidates.contains(.claim(id)), let row = try state(of: .retired(id), in: table).row
+      else { continue }
+      let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
+      guard retired.isContinued == true, let entry = try state(of: .object(retired.table.oid), in: table).row,
+        case .table(let current) = try CatalogEntry(json: Array(KeyValueTable.value(in: entry)))
+      else { continue }
+      try session.node.perform(.refreshDirectory)
+      guard let new = session.node.directory.table(named: current.storage) else { continue }
+      try FeedCoverage(session.node).redirect(from: old, to: new.id)
+    }
   }
 
   /// Removes the subscriptions that have acknowledged the drop of their table. Their feeds end at SQL's drop, which is earlier

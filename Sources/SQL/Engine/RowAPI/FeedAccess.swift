@@ -23,7 +23,7 @@ struct FeedAccess {
     try access.require(.changes, to: "read changes")
     guard let table else { return try access.require(.readAllData, to: "read the changes of all tables") }
     try authorizeDatabase(of: table.name)
-    guard let source = try sources.source(table) else {
+    guard let source = try sources.shown(table) else {
       guard StorageName.isStored(table.name) else { return try authorize(implicit: table, isAudited: isAudited) }
       return try access.require(.readAllData, to: "read the changes of a stored table")
     }
@@ -33,7 +33,8 @@ struct FeedAccess {
     try check(isFiltered ? source.gate.requirements(.select, on: .visibleRows) : whole, isAudited: isAudited)
     if needsSnapshot { throw Problem.replaced(source.table.descriptor) }
     // An access list under the storage's name may have been a successor's, unless the table is still current.
-    guard source.table.descriptor.hasNamedStorage, source.end == nil, try !readsAllRows(),
+    guard !StorageName.isStored(table.name), source.table.descriptor.hasNamedStorage, source.end == nil,
+      try !readsAllRows(),
       try !call.node.readRetention().isCurrent(table.id)
     else { return }
     try FeedAccess(call, FeedSources(call)).authorize(table)

@@ -21,32 +21,84 @@ struct FeedOpener {
     try call.access.require(.changes, to: "read changes")
     let stored = try table.map { try storedTable(of: $0, after: nil) }
     try access.authorize(stored)
-    return try call.passToNode(.feed(.subscribe(name: name, table: stored?.name, owner: owner)))
+    let coversDatabase = try stored.map(isPartitioned) ?? false
+    return try call.passToNode(
+      .feed(.subscribe(name: name, table: stored?.name, owner: owner, coversDatabase: coversDatabase)))
   }
 
-  /// Returns the node's first page, which has yet to be checked and translated.
-  func open(_ requested: FeedOptions) throws -> Reply {
+  /// Throws 55000 for a partitioned table before cluster version 4.
+  private func isPartitioned(_ stored: Table) throws -> Bool {
+    guard StorageName.isStored(stored.name), try sources.source(stored)?.table.descriptor.isPartitioned == true else {
+      return false
+    }
+    try call.node.require(.fourth, for: "a bookmark of a partitioned table")
+    return true
+  }
+
+  /// Returns the node's first page, which has yet to be checked and translated, and the checkpoint after which it starts. That is nil for
+  /// the present.
+  func open(_ requested: FeedOptions) throws -> (reply: Reply, after: Timestamp?) {
     try call.access.require(.changes, to: "read changes")
     var options = requested
+    var after = options.after
     if let name = options.subscription {
-      try prepareSubscription(name, forSnapshot: options.startsWithSnapshot)
+      let subscription = try prepareSubscription(name, forSnapshot: options.startsWithSnapshot)
+      if !options.startsWithSnapshot { after = after ?? subscription.cursor }
+      if let id = subscription.table { try locate(&options, in: id, after: after, for: subscription) }
     } else if let name = options.table {
       let stored = try implicitTable(name, after: options.after) ?? storedTable(of: name, after: options.after)
       try access.authorize(stored)
       try checkIsFirst(stored, after: options.after)
       options.table = stored.name
-      if !options.selections.isEmpty { return try openForWatchers(options, of: stored) }
+      if StorageName.isStored(stored.name) { try locate(&options, in: stored.id, after: after, for: nil) }
+      if !options.selections.isEmpty {
+        let anchor = try options.anchor.map { try Self.storedTable($0, call.node) }
+        return (try openForWatchers(options, of: anchor ?? stored), after)
+      }
     } else {
       try access.authorize(nil)
     }
-    return try call.passToNode(.feed(.open(options)))
+    return (try call.passToNode(.feed(.open(options))), after)
+  }
+
+  /// Sets the stored tables of a feed, unless the one with this id has all of its rows.
+  private func locate(_ options: inout FeedOptions, in id: TableID, after: Timestamp?, for bookmark: Subscription?)
+    throws
+  {
+    var cursor = FeedCursor()
+    cursor.table = id
+    cursor.subscription = options.subscription
+    // Such a bookmark can be older than its stored table.
+    if bookmark?.coversDatabase == true { cursor.members = FeedMembers() }
+    // The node rejects a checkpoint that is in the future.
+    let first = after.flatMap { $0 < FeedLocator.present ? $0 + 1 : nil }
+    let located = try FeedLocator(call, sources).locate(cursor, at: first ?? FeedLocator.present)
+    guard located.members != nil || located.table != id || cursor.members != nil else { return }
+    options.anchor = located.table
+    options.members = located.members
+    guard let bookmark else { return }
+    // The bookmark may be acknowledged meanwhile, but these are the stored tables for its present cursor.
+    options.after = after
+    if located.members == nil, let table = located.table, after == bookmark.cursor,
+      try sources.source(Self.storedTable(table, call.node))?.table.descriptor.rewrite == nil
+    {
+      try FeedCoverage(call.node).narrow(bookmark.name, to: table)
+    }
   }
 
   /// Adds the ranges of the watchers' keys to the first page. A single watcher's snapshot has only its rows.
   private func openForWatchers(_ requested: FeedOptions, of stored: Table) throws -> Reply {
     var options = requested
-    let ranges = try WatchedKeys(of: stored, sources).ranges(options.selections, for: call.request.operation)
-    if ranges.count == 1 { options.snapshotSpan = ChangeSpan(try ranges[0].get(), of: stored.id) }
+    let keys = try WatchedKeys(of: stored, sources)
+    let ranges = try keys.ranges(options.selections, for: call.request.operation)
+    options.hashesWatchedKeys = keys.areHashed
+    if ranges.count == 1 {
+      options.snapshotSpans = [ChangeSpan(try ranges[0].get(), of: stored.id)]
+      if let members = options.members, options.startsWithSnapshot {
+        let tables = try members.tables.map { try Self.storedTable($0, call.node) }
+        options.snapshotSpans = try keys.spans(of: options.selections[0], in: tables)
+      }
+    }
     var reply = try call.passToNode(.feed(.open(options)))
     guard let page = reply.page else { return reply }
     guard page.cursor.table == stored.id else {
@@ -90,7 +142,6 @@ struct FeedOpener {
         let isRenamed = !StorageName.isStored(name) && transaction.stored.table(storedIn: name) != nil
         return (isRenamed ? nil : name, nil)
       }
-      try table.checkHasOwnRows()
       // Storage exists before it replaces its predecessor, whose changes may be gone.
       if let cursor, cursor < horizon || StorageName.isRestored(table.storage),
         let claimedAt = try retired?.claimedAt.map({ Timestamp($0) }) ?? claimTime(of: table, transaction),
@@ -170,28 +221,32 @@ struct FeedOpener {
   // MARK: - Subscriptions
 
   /// Checks the privileges for a subscription's table. Before a snapshot, it moves a subscription whose stored table is no
-  /// longer in use to the one that has taken its place.
-  private func prepareSubscription(_ name: String, forSnapshot: Bool) throws {
+  /// longer in use to the one that has taken its place. Returns the subscription as it is then.
+  private func prepareSubscription(_ name: String, forSnapshot: Bool) throws -> Subscription {
     let retention = try call.node.readRetention()
-    guard let subscription = retention.subscriptions.first(where: { Name($0.name) == Name(name) && !$0.isTemporary })
+    guard var subscription = retention.subscriptions.first(where: { Name($0.name) == Name(name) && !$0.isTemporary })
     else { throw Problem.subscriptionNotFound(name) }
-    guard let id = subscription.table else { return try access.authorize(nil) }
-    let stored = try FeedOpener.storedTable(id, call.node)
-    guard forSnapshot, let successor = try successor(of: stored, retention) else { return try access.authorize(stored) }
+    let stored = try subscription.table.map { try FeedOpener.storedTable($0, call.node) }
+    guard forSnapshot, let stored, let successor = try successor(of: stored, retention) else {
+      try access.authorize(stored)
+      return subscription
+    }
     try access.authorize(successor)
     try call.access.require("must be owner of bookmark \(name) to start it again") {
       Name($0.name) == Name(subscription.owner) || $0.has(.administration)
     }
-    if let problem = try call.passToNode(.feed(.resubscribe(name: name, table: successor.name))).problem {
-      throw problem
-    }
+    subscription.table = successor.id
+    subscription.coversDatabase = try isPartitioned(successor)
+    let move = FeedCall.resubscribe(name: name, table: successor.name, coversDatabase: subscription.coversDatabase)
+    if let problem = try call.passToNode(.feed(move)).problem { throw problem }
+    return subscription
   }
 
   /// Returns the current storage of the same table or, if that was dropped, of the table that has its name now. Returns nil if
   /// `stored` is still in use, and throws `table-not-found` if nothing has taken its place.
   private func successor(of stored: Table, _ retention: Retention) throws -> Table? {
     let table: TableDescriptor?
-    if let source = try sources.source(stored) {
+    if let source = try sources.followed(stored) {
       guard source.end != nil else { return nil }
       table = try successor(of: source)
     } else {

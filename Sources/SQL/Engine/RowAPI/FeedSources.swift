@@ -28,8 +28,14 @@ struct FeedSource {
   let gate: TableGate
   /// Nil while the stored table is in use.
   let end: End?
-  /// When a restore has published the table. Earlier changes of its storage were never visible.
-  let restoredAt: Timestamp?
+  /// When a restore or an online rewrite has published the storage. Its earlier changes were never visible.
+  let start: Timestamp?
+  /// The catalog in which the table, or its record, was found.
+  let catalog: StoredCatalog
+  /// Whether an online rewrite has replaced the storage, and the table has the same rows in its new one.
+  var isContinued = false
+  /// For a generated partition: the table that stands for it.
+  var standIn: OID?
 
   var scope: TableScope { TableScope(database, schema: schemaName) }
 }
@@ -72,8 +78,16 @@ final class FeedSources {
   /// By token. Never iterated.
   private var databases: [String: Database] = [:]
   private var existing: [DatabaseDescriptor]?
+  /// By the name of the database's catalog and the table's OID. Never iterated.
+  private var latestSources: [String: [OID: FeedSource]] = [:]
+  /// False for the later pages of one table's feed, whose cursor is known not to precede a copy. `FeedSource.start` is then not read for one.
+  private let findsStartsOfCopies: Bool
 
-  init(_ call: RowCall) { self.call = call }
+  init(_ call: RowCall) {
+    self.call = call
+    findsStartsOfCopies =
+      if case .feed(.next(let cursor)) = call.request.operation { cursor.table == nil } else { true }
+  }
 
   /// Runs `body` in a transaction with the current catalog of a database.
   func reading<Result>(_ database: DatabaseDescriptor, _ body: (SQLTransaction) throws -> Result) throws -> Result {
@@ -116,6 +130,56 @@ final class FeedSources {
     return source
   }
 
+  /// Like `source`, but returns the table as it is now, or was when it was dropped, if an online rewrite has moved its rows to other storage.
+  func followed(_ stored: Table) throws -> FeedSource? {
+    guard let own = try source(stored) else { return nil }
+    return own.isContinued ? try latestSource(of: own.table.descriptor.oid, in: own.database) : own
+  }
+
+  /// Returns the table whose name, columns, privileges and policies apply to the rows of a stored table. Throws `cursor-too-old`.
+  func shown(_ stored: Table) throws -> FeedSource? {
+    guard let source = try followed(stored) else { return nil }
+    return try source.standIn.map { try latestSource(of: $0, in: source.database) } ?? source
+  }
+
+  /// Returns a table with its present or its last storage. Throws `cursor-too-old` if its definition is gone.
+  func latestSource(of oid: OID, in database: DatabaseDescriptor) throws -> FeedSource {
+    if let known = latestSources[database.catalogName]?[oid] { return known }
+    let droppedAt = try database == .standard ? nil : self.database(of: database.catalogName).droppedAt
+    let source: FeedSource? = try reading(database) { transaction in
+      if let table = transaction.stored.table(oid) {
+        return try currentSource(table, droppedAt: droppedAt, transaction)
+      }
+      guard let last = try lastRecord(of: oid, transaction)?.table, let id = last.storageID else { return nil }
+      return try retiredSource(last.storage, id: id, transaction)
+    }
+    guard let source else { throw Problem.droppedChangesAreGone }
+    latestSources[database.catalogName, default: [:]][oid] = source
+    return source
+  }
+
+  /// Returns the record of the storage with which a table was dropped. It reads all records.
+  func lastRecord(of oid: OID, _ transaction: SQLTransaction) throws -> RetiredTable? {
+    call.node.leaveLane()
+    var last: RetiredTable?
+    try transaction.storage.scan(transaction.catalogTable().retired, .never) { rows in
+      for row in rows where last == nil {
+        let record = try RetiredTable(json: Array(KeyValueTable.value(in: row.row)))
+        if record.table.oid == oid, record.isReplaced == false { last = record }
+      }
+    }
+    return last
+  }
+
+  /// Returns the timestamp at which a table had got its retired storage, if that is known.
+  func start(of record: RetiredTable, _ transaction: SQLTransaction) throws -> Timestamp? {
+    guard call.node.isStandby else { return record.claimedAt.map { Timestamp($0) } }
+    // The record has a timestamp of the primary. A source was retired by the same commit, and is removed only below the horizon.
+    guard let id = record.table.copiedStorage?.sources.first else { return nil }
+    let source = try transaction.storage.inspect([transaction.catalogTable().key(.retired(id))], .snapshot)[0]
+    return try source.row == nil ? call.node.readRetention().changeHorizon : source.version
+  }
+
   private func namedSource(_ stored: Table) throws -> FeedSource? {
     var mayHaveDescriptor: Bool { CatalogTable(.standard, in: call.node.engine.directory) != nil }
     if namedSources.isEmpty, !mayHaveDescriptor { try call.node.perform(.refreshDirectory) }
@@ -125,7 +189,7 @@ final class FeedSources {
         FeedSource(
           table: try RowTable(table, call.statement), database: .standard,
           schemaName: transaction.catalog.schema(table.schema)?.name ?? "",
-          gate: call.gate(of: table), end: nil, restoredAt: nil)
+          gate: call.gate(of: table), end: nil, start: nil, catalog: transaction.stored)
       }
     }
     // The descriptor was read first. If the stored table is current afterwards, the descriptor was not a successor's.
@@ -160,21 +224,31 @@ final class FeedSources {
       let database = owner.descriptor
     else { return nil }
     let source: FeedSource? = try reading(database) { transaction in
-      let catalog = transaction.catalog
-      guard let table = catalog.stored.table(storedIn: storage) else {
+      guard let table = transaction.stored.table(storedIn: storage) else {
         return try retiredSource(storage, id: id, transaction)
       }
-      guard !table.columns.isEmpty else { return nil }
-      let claim = try transaction.catalogTable().key(.claim(id))
-      return FeedSource(
-        table: try RowTable(table, call.statement), database: database,
-        schemaName: catalog.schema(table.schema)?.name ?? "",
-        gate: call.gate(of: table), end: owner.droppedAt.map { .dropped(at: $0) },
-        restoredAt: try StorageName.isRestored(storage)
-          ? transaction.storage.inspect([claim], .snapshot)[0].version : nil)
+      return try currentSource(table, droppedAt: owner.droppedAt, transaction)
     }
     sources[storage] = .some(source)
     return source
+  }
+
+  /// `droppedAt` is that of the table's database.
+  private func currentSource(_ table: TableDescriptor, droppedAt: Timestamp?, _ transaction: SQLTransaction) throws
+    -> FeedSource?
+  {
+    guard !table.columns.isEmpty else { return nil }
+    var start: Timestamp?
+    if StorageName.isRestored(table.storage) || findsStartsOfCopies && table.copiedStorage != nil,
+      let id = table.storageID
+    {
+      start = try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .snapshot)[0].version
+    }
+    return FeedSource(
+      table: try RowTable(table, call.statement), database: transaction.database,
+      schemaName: transaction.catalog.schema(table.schema)?.name ?? "", gate: call.gate(of: table),
+      end: droppedAt.map { .dropped(at: $0) }, start: start, catalog: transaction.stored,
+      standIn: table.isGeneratedPartition ? transaction.stored.standIn(for: table).oid : nil)
   }
 
   private func retiredSource(_ storage: String, id: OID, _ transaction: SQLTransaction) throws -> FeedSource? {
@@ -189,11 +263,15 @@ final class FeedSources {
     // An access list under the storage's name is a successor's by now.
     var withoutList = table
     withoutList.typedStorage = nil
+    // A generated partition that ends before its table has only passed its rows on.
+    let hasStandIn = retired.standIn.flatMap(transaction.stored.table) != nil
+    let restoredAt = StorageName.isRestored(storage) ? retired.claimedAt.map { Timestamp($0) } : nil
     return FeedSource(
       table: try RowTable(table, call.statement), database: transaction.database, schemaName: retired.schemaName,
       gate: call.gate(of: current ?? withoutList),
-      end: retired.isReplaced ?? (current != nil) ? .replaced(at: retiredAt) : .dropped(at: retiredAt),
-      restoredAt: StorageName.isRestored(storage) ? retired.claimedAt.map { Timestamp($0) } : nil)
+      end: hasStandIn || retired.isReplaced ?? (current != nil) ? .replaced(at: retiredAt) : .dropped(at: retiredAt),
+      start: table.copiedStorage == nil ? restoredAt : try start(of: retired, transaction), catalog: transaction.stored,
+      isContinued: retired.isContinued == true, standIn: retired.standIn)
   }
 }
 

@@ -15,18 +15,22 @@ import FSTables
 ///
 /// Storage with a user's name is different: it is created before its descriptor, and dropped at the commit's timestamp. So the
 /// node's events stand for the creation and the drop of such a table, and its descriptor contributes only the alterations.
+///
+/// The feed of a partitioned table reads its leaves, and one of a table that is rewritten online reads the old storage and then the new. The
+/// node does not know when those change. So the first page of each round is checked with `FeedLocator`, and read again if it is wrong.
 final class FeedTranslator {
   private let call: RowCall
-  /// Not used before the page has been read.
-  private let sources: FeedSources
+  /// It is replaced after each page has been read.
+  private var sources: FeedSources
   private let values: FeedValues
   /// Never iterated.
-  private var layouts: [TableID: TableLayout] = [:]
+  private var decoders: [TableID: StoredRows] = [:]
   /// The space for the JSON of the page's large values.
   private var jsonBytes: Int { RowTable.jsonBytes(forBytes: values.byteCount) }
   private var isUnscoped: Bool { call.request.scope.database == nil && call.request.scope.schema == nil }
   /// The scope only resolves the name of such a table. The feed then follows it into any schema.
   private var followsOneTable = false
+  private var isForWatchers = false
 
   /// The work that is counted for an event, apart from its rows (`WorkCounter`).
   private static let eventWork = 16
@@ -38,15 +42,17 @@ final class FeedTranslator {
   }
 
   func run(_ feed: FeedCall) throws -> Reply {
+    isForWatchers = feed.isForWatchers
     // A watch's pages are small and urgent. On a busy node, a worker thread would wait for the CPU after each of their requests.
     let staysOnLane = if case .next = feed { feed.isForWatchers } else { false }
     if !staysOnLane { call.node.leaveLane() }
     var reply =
       switch feed {
-      case .subscribe(let name, let table, let owner): try FeedOpener(call).subscribe(name, to: table, owner: owner)
-      case .open(let options): try FeedOpener(call).open(options)
-      case .next: try call.passToNode(.feed(feed))
-      case .resubscribe, .listSubscriptions, .measure: preconditionFailure("the node serves these calls itself")
+      case .subscribe(let name, let table, let owner, _): try FeedOpener(call).subscribe(name, to: table, owner: owner)
+      case .open(let options): try firstPage(options)
+      case .next(let cursor): try page(after: cursor)
+      case .resubscribe, .coverDatabase, .listSubscriptions, .measure:
+        preconditionFailure("the node serves these calls itself")
       }
     if case .open = feed, let table = reply.page?.cursor.table {
       try checkNotReplaced(FeedOpener.storedTable(table, call.node))
@@ -57,7 +63,7 @@ final class FeedTranslator {
       switch feed {
       case .open(let options): options.after
       case .next(let previous): (previous.backlog?.cursor ?? previous).after
-      case .subscribe, .resubscribe, .listSubscriptions, .measure: nil
+      case .subscribe, .resubscribe, .coverDatabase, .listSubscriptions, .measure: nil
       }
     let page = try translate(
       FeedPage(stored.events, cursor: cursor, isLast: stored.isLast), after: start ?? cursor.after)
@@ -69,10 +75,57 @@ final class FeedTranslator {
     return reply
   }
 
+  private func firstPage(_ options: FeedOptions) throws -> Reply {
+    while true {
+      var (reply, after) = try FeedOpener(call).open(options)
+      sources = FeedSources(call)
+      // A feed from the present starts with only a checkpoint.
+      guard let page = reply.page, let first = options.startsWithSnapshot ? page.cursor.after : after.map({ $0 + 1 })
+      else {
+        return reply
+      }
+      let located: FeedCursor?
+      do {
+        located = try FeedLocator(call, sources).locate(page.cursor, at: first)
+      } catch let problem as Problem where problem.code == .cursorTooOld && options.startsWithSnapshot {
+        located = nil
+      }
+      // The watchers' ranges are those of the page's table.
+      if let located, located.table == page.cursor.table, located.permits(page) {
+        reply.page = located.adopting(page)
+        return reply
+      }
+      if page.cursor.round?.isSnapshot == true { _ = try call.passToNode(.releaseSnapshot(first)) }
+      try call.node.checkInterrupt()
+    }
+  }
+
+  private func page(after previous: FeedCursor) throws -> Reply {
+    // The stored tables of a round are final once its first page has been checked.
+    guard previous.round == nil, previous.backlog == nil else { return try call.passToNode(.feed(.next(previous))) }
+    let first = previous.after + 1
+    var cursor = previous
+    if let through = cursor.members?.through, through < first {
+      cursor = try FeedLocator(call, FeedSources(call)).locate(cursor, at: first)
+      cursor.pollAt = .zero
+    }
+    while true {
+      var reply = try call.passToNode(.feed(.next(cursor)))
+      guard let page = reply.page else { return reply }
+      sources = FeedSources(call)
+      cursor = try FeedLocator(call, sources).locate(cursor, at: first)
+      if cursor.permits(page) {
+        reply.page = cursor.adopting(page)
+        return reply
+      }
+      try call.node.checkInterrupt()
+    }
+  }
+
   /// Rejects a feed of replaced storage before its response begins. A later error only aborts the stream, and a consumer would
   /// resume from the same checkpoint for ever.
   private func checkNotReplaced(_ stored: Table) throws {
-    guard let source = try sources.source(stored), case .replaced? = source.end else { return }
+    guard let source = try sources.followed(stored), case .replaced? = source.end else { return }
     throw Problem.replaced(source.table.descriptor)
   }
 
@@ -85,13 +138,18 @@ final class FeedTranslator {
     // The page may have changes that are later than a revocation, so it is checked once it has been read.
     let access = FeedAccess(call, sources)
     if !call.access.isAdministrator, followed == nil || tables.isEmpty { try access.authorize(followed) }
-    for table in tables where try mayShowDatabase(of: table.name) { try access.authorize(table, isAudited: true) }
+    if let followed {
+      if !tables.isEmpty { try access.authorize(followed, isAudited: true) }
+    } else {
+      for table in tables where try mayShowDatabase(of: table.name) { try access.authorize(table, isAudited: true) }
+    }
+    for table in tables { decoders[table.id] = try decoder(of: table, in: followed) }
     var events: [FeedEvent] = []
     var rest = page.events[...]
-    if !call.access.isAdministrator, let followed, let source = try sources.source(followed),
-      let rows = WatchedRows(of: followed, source, call)
+    if !call.access.isAdministrator, let followed, let source = try sources.shown(followed),
+      let rows = WatchedRows(of: source, call)
     {
-      rest = try rows.filter(page.events, after: checkpoint, sources)[...]
+      rest = try rows.filter(page.events, after: checkpoint, decoders, sources)[...]
     }
     while jsonBytes < LargeValueReader.batchBytes, let event = rest.popFirst() {
       events += try translate(event, in: page.cursor)
@@ -109,6 +167,23 @@ final class FeedTranslator {
     return FeedPage(events.dropLast() + [.sql(drop), .checkpoint(end)], cursor: page.cursor, isLast: true)
   }
 
+  /// Returns nil if the stored table has no `FeedSource`. `followed` is the table of the feed's cursor.
+  private func decoder(of stored: Table, in followed: Table?) throws -> StoredRows? {
+    let shown = try sources.shown(followed ?? stored)
+    // The partitions of one table need no transaction each.
+    if let shown, followed != nil, StorageName.isStored(stored.name),
+      let holder = shown.catalog.table(storedIn: stored.name),
+      let rows = StoredRows(of: holder, in: stored, shownAs: shown)
+    {
+      return rows
+    }
+    guard let shown, let own = try sources.source(stored) else {
+      guard followed?.id ?? stored.id == stored.id else { throw Problem.droppedChangesAreGone }
+      return nil
+    }
+    return StoredRows(of: own, in: stored, shownAs: shown)
+  }
+
   /// Returns the cursor with which the next call gets the remaining events of a page.
   private static func cursor(postponing events: ArraySlice<FeedEvent>, of page: FeedPage) -> FeedCursor {
     var retained = FeedCursor()
@@ -124,7 +199,7 @@ final class FeedTranslator {
   /// Confirms that the stored tables without a source are indexes, and not tables whose definitions have just been removed. The
   /// sweeper removes a definition only after its stored table.
   private func checkSkipped(_ tables: [Table]) throws {
-    let skipped = try tables.filter { try StorageName.parse($0.name)?.id != nil && sources.source($0) == nil }
+    let skipped = tables.filter { StorageName.parse($0.name)?.id != nil && decoders[$0.id] == nil }
     guard !skipped.isEmpty else { return }
     let retention = try call.node.readRetention()
     guard skipped.allSatisfy({ retention.name(of: $0.id) != nil }) else { throw Problem.droppedChangesAreGone }
@@ -133,12 +208,12 @@ final class FeedTranslator {
   /// Returns the drop of a feed's table if it precedes a checkpoint. Throws `cursor-too-old` if the table was rewritten.
   private func drop(of stored: Table, by checkpoint: TimeMark) throws -> SQLChange? {
     guard StorageName.parse(stored.name)?.id != nil else { return nil }
-    guard let source = try sources.source(stored) else {
+    guard let source = try sources.followed(stored) else {
       throw Problem.cursorTooOld(because: "the definition of its table is gone")
     }
     guard let end = source.end, end.timestamp <= checkpoint.timestamp else { return nil }
     call.node.leaveLane()
-    let table = source.table.descriptor
+    let table = (try sources.shown(stored) ?? source).table.descriptor
     guard case .dropped = end else { throw Problem.replaced(table) }
     return SQLChange(
       table: table.name, scope: source.scope,
@@ -165,19 +240,22 @@ final class FeedTranslator {
     case .change(let change, let table, let time), .row(let change, let table, let time):
       call.node.charge(work: Self.eventWork)
       let isNamed = !StorageName.isStored(table.name)
-      if isNamed, try sources.source(table) == nil { return unchanged(event) }
+      let decoder = decoders[table.id]
+      if isNamed, decoder == nil { return unchanged(event) }
       let isSnapshot = if case .row = event { true } else { false }
       let mark = TimeMark(change.timestamp, time)
       guard try isInUse(table, at: isSnapshot ? snapshot : change.timestamp),
         let database = try readableDatabase(of: table.name)
       else { return [] }
-      if let source = try sources.source(table), let typed = source.table.typed, source.scope == TableScope() {
+      if let source = decoder?.source, let typed = source.table.typed, source.table.descriptor.storage == table.name,
+        source.scope == TableScope()
+      {
         return unchanged(isSnapshot ? .row(change, typed.facade, time) : .change(change, typed.facade, time))
       }
       let changes =
         try !isNamed && StorageName.parse(table.name)?.id == nil
         ? schemaChanges(change, in: database, isSnapshot: isSnapshot, at: mark)
-        : rowChanges(change, in: table, snapshot: isSnapshot ? snapshot : nil, at: mark)
+        : rowChanges(change, decoder, snapshot: isSnapshot ? snapshot : nil, at: mark, in: cursor)
       return inScope(changes)
     case .checkpoint, .sql: return [event]
     }
@@ -206,13 +284,10 @@ final class FeedTranslator {
     return SQLChange(table: table.name, scope: source.scope, .schema(action, description: json), at: mark)
   }
 
-  /// Whether a stored table's rows count at a timestamp. They do not if their own transaction has truncated or dropped the
-  /// table, or if a snapshot finds storage that has yet to be removed.
+  /// Whether a stored table's rows count at a timestamp.
   private func isInUse(_ stored: Table, at timestamp: Timestamp) throws -> Bool {
-    let source = try sources.source(stored)
-    if let start = source?.restoredAt, timestamp < start { return false }
-    let end = try source?.end?.timestamp ?? sources.database(of: stored.name).droppedAt
-    return end.map { timestamp < $0 } ?? true
+    if let decoder = decoders[stored.id], !decoder.isInUse(at: timestamp) { return false }
+    return try sources.database(of: stored.name).droppedAt.map { timestamp < $0 } ?? true
   }
 
   /// Returns the database of a stored table. If its definitions are gone, returns nil unless the feed would then skip a change.
@@ -225,39 +300,49 @@ final class FeedTranslator {
   }
 
   /// `snapshot` is set for a row of a snapshot.
-  private func rowChanges(_ change: RowChange, in stored: Table, snapshot: Timestamp?, at mark: TimeMark) throws
+  private func rowChanges(
+    _ change: RowChange, _ decoder: StoredRows?, snapshot: Timestamp?, at mark: TimeMark, in cursor: FeedCursor
+  ) throws
     -> [SQLChange]
   {
-    guard let source = try sources.source(stored), source.table.typed != nil || !TableLayout.isChunk(key: change.key)
-    else { return [] }
+    guard let decoder, !decoder.isChunk(change) else { return [] }
     call.node.charge(work: change.translationWork)
-    let table = source.table
-    let layout = layouts[stored.id] ?? TableLayout(table.descriptor, index: table.descriptor.primaryKey, in: stored)
-    layouts[stored.id] = layout
-    let rows = try values.rows(of: change, in: layout, snapshot: snapshot).map { row -> SQLChange.Row? in
+    let table = decoder.table
+    let decoded = try decoder.rows(of: change, snapshot: snapshot, values)
+    let rows = try decoded.map { row -> SQLChange.Row? in
       try row.map { values in
         try values.enumerated().map { (table.descriptor.columns[$0].name, try table.value($1, at: $0)) }
       }
     }
-    let key = table.keyPositions.compactMap { (rows[1] ?? rows[0])?[$0].value }
+    let key = decoder.keyPositions.compactMap { (rows[1] ?? rows[0])?[$0].value }
     var translated = SQLChange(
-      table: table.descriptor.name, scope: source.scope,
+      table: decoder.source.table.descriptor.name, scope: decoder.source.scope,
       .row(key: key, before: rows[0], after: rows[1], isSnapshot: snapshot != nil), at: mark)
-    translated.storedKey = change.key
+    if isForWatchers, let row = decoded[1] ?? decoded[0] {
+      translated.storedKey = decoder.watchedKey(of: change, row: row, isHashed: cursor.hashesWatchedKeys)
+    } else {
+      translated.storedKey = change.key
+    }
     return [translated]
   }
 
-  /// A table that gets new storage is dropped and created again, because its rows follow as insertions.
+  /// A table that gets new storage is dropped and created again, because its rows follow as insertions. An online rewrite that keeps the rows
+  /// is only an alteration. Generated partitions do not appear.
   private func schemaChanges(_ change: RowChange, in database: DatabaseDescriptor, isSnapshot: Bool, at mark: TimeMark)
     throws
     -> [SQLChange]
   {
-    guard case .object? = CatalogKey(encoded: change.key[...]) else { return [] }
+    switch CatalogKey(encoded: change.key[...]) {
+    case .object?: break
+    case .reset(let oid)? where !isSnapshot: return try announcement(change, of: oid, in: database, at: mark)
+    default: return []
+    }
     let entries = try [change.before, change.after].map {
       try $0.map { try CatalogEntry(json: Array(KeyValueTable.value(in: $0))) }
     }
     if case .database(let dropped)? = entries[0], entries[1] == nil { return try drops(of: dropped, at: mark) }
-    let versions = entries.map { entry -> TableDescriptor? in if case .table(let table)? = entry { table } else { nil }
+    let versions = entries.map { entry -> TableDescriptor? in
+      if case .table(let table)? = entry, !table.isGeneratedPartition { table } else { nil }
     }
     guard versions.contains(where: { $0 != nil }) else { return [] }
     return try sources.reading(database) { transaction in
@@ -273,9 +358,8 @@ final class FeedTranslator {
       func event(_ action: SQLChange.SchemaAction, _ version: Int) -> SQLChange? {
         guard case (let table, let scope, var json)? = described[version], action == .alter || !table.hasNamedStorage
         else { return nil }
-        // No insertions follow for the rows that the table already has.
-        if action == .create, StorageName.isRestored(table.storage) {
-          json.insert(contentsOf: #","restored":true"#.utf8, at: json.count - 1)
+        if action == .create, StorageName.isRestored(table.storage) || !isSnapshot && table.copiedStorage != nil {
+          json = Self.markingRestored(json)
         }
         return SQLChange(table: table.name, scope: scope, .schema(action, description: json), at: mark)
       }
@@ -285,11 +369,31 @@ final class FeedTranslator {
         new.table.typedStorage?.description.appendJSON(to: &implicit)
         return new.json == implicit && new.scope == TableScope() ? [] : [event(.alter, 1)].compactMap(\.self)
       }
-      guard let old = described[0], let new = described[1], old.table.storage == new.table.storage else {
+      guard let old = described[0], let new = described[1],
+        old.table.storage == new.table.storage || new.table.copiedStorage?.keepsRows == true
+      else {
         return [event(.drop, 0), event(.create, 1)].compactMap(\.self)
       }
       return old.json == new.json && old.scope == new.scope ? [] : [event(.alter, 1)].compactMap(\.self)
     }
+  }
+
+  /// Returns the description for the creation of a table that has rows already. No insertions follow for those.
+  private static func markingRestored(_ json: [UInt8]) -> [UInt8] { json.dropLast() + #","restored":true}"#.utf8 }
+
+  /// Shows the rewrite of generated partitions as the drop and the creation of their table.
+  private func announcement(_ change: RowChange, of oid: OID, in database: DatabaseDescriptor, at mark: TimeMark) throws
+    -> [SQLChange]
+  {
+    guard let row = change.after, KeyValueTable.value(in: row).elementsEqual(FeedResets.announcement) else { return [] }
+    let source = try sources.latestSource(of: oid, in: database)
+    let table = source.table.descriptor
+    let json = try sources.reading(database) { _ in TableDefinitions.describe(table, call) }
+    return [
+      SQLChange(table: table.name, scope: source.scope, .schema(.drop, description: json), at: mark),
+      SQLChange(
+        table: table.name, scope: source.scope, .schema(.create, description: Self.markingRestored(json)), at: mark),
+    ]
   }
 
   /// Returns a drop for each table of a dropped database.
@@ -299,7 +403,7 @@ final class FeedTranslator {
     }
     try FeedAccess(call, sources).authorizeDatabase(of: database.catalogName)
     return try sources.reading(database) { transaction in
-      transaction.catalog.tables.map { table in
+      transaction.catalog.tables.filter { !$0.isGeneratedPartition }.map { table in
         SQLChange(
           table: table.name, scope: TableScope(database, schema: transaction.catalog.schema(table.schema)?.name ?? ""),
           .schema(.drop, description: TableDefinitions.describe(table, nil, call.statement)), at: mark)

@@ -19,7 +19,6 @@ import FSTables
 struct WatchedRows {
   private let call: RowCall
   private let source: FeedSource
-  private let stored: Table
 
   /// Whether the call may read the table although policies restrict its user. Those of a dropped table cannot be evaluated.
   static func applies(to source: FeedSource, _ call: RowCall) -> Bool {
@@ -34,16 +33,17 @@ struct WatchedRows {
   }
 
   /// Returns nil unless `applies`. `source` must have been found after the page was read.
-  init?(of stored: Table, _ source: FeedSource, _ call: RowCall) {
+  init?(of source: FeedSource, _ call: RowCall) {
     guard Self.applies(to: source, call) else { return nil }
     self.call = call
     self.source = source
-    self.stored = stored
   }
 
   /// Returns what the user may see of the events that follow a checkpoint. Throws `cursor-too-old` if the policies have changed
-  /// since then, because the watcher's rows would not be those that it can see now.
-  func filter(_ events: [FeedEvent], after checkpoint: Timestamp, _ sources: FeedSources) throws -> [FeedEvent] {
+  /// since then, because the watcher's rows would not be those that it can see now. `decoders` has the events' stored tables.
+  func filter(
+    _ events: [FeedEvent], after checkpoint: Timestamp, _ decoders: [TableID: StoredRows], _ sources: FeedSources
+  ) throws -> [FeedEvent] {
     let table = source.table.descriptor
     let version: Timestamp? = try sources.reading(source.database) { transaction in
       guard try call.statement.policies(of: table, for: nil) != nil else { return nil }
@@ -58,13 +58,12 @@ struct WatchedRows {
         throw changedPolicies
       }
       let restrictions = RowRestrictions(call.access, call.statement)
-      let layout = TableLayout(table, index: table.primaryKey, in: stored)
       return try events.compactMap { event in
         switch event {
         case .change(let change, let table, let time):
-          try visiblePart(of: change, snapshot: nil, layout, restrictions).map { .change($0, table, time) }
+          try visiblePart(of: change, snapshot: nil, decoders[table.id], restrictions).map { .change($0, table, time) }
         case .row(let row, let table, let time):
-          try visiblePart(of: row, snapshot: checkpoint, layout, restrictions).map { .row($0, table, time) }
+          try visiblePart(of: row, snapshot: checkpoint, decoders[table.id], restrictions).map { .row($0, table, time) }
         case .created, .dropped, .checkpoint, .sql: event
         }
       }
@@ -89,15 +88,18 @@ struct WatchedRows {
   }
 
   private func visiblePart(
-    of change: RowChange, snapshot: Timestamp?, _ layout: TableLayout, _ restrictions: RowRestrictions
+    of change: RowChange, snapshot: Timestamp?, _ decoder: StoredRows?, _ restrictions: RowRestrictions
   ) throws -> RowChange? {
-    // The chunks of large values are never sent.
-    guard source.table.typed != nil || !TableLayout.isChunk(key: change.key) else { return change }
+    guard let decoder, decoder.hasCurrentColumns else {
+      throw Problem.cursorTooOld(
+        because: "the policies of table \(source.table.descriptor.name) do not fit its former columns")
+    }
+    guard !decoder.isChunk(change) else { return change }
     call.node.charge(work: change.translationWork)
-    let rows = try FeedValues(call.node, call.statement).rows(of: change, in: layout, snapshot: snapshot)
+    let rows = try decoder.rows(of: change, snapshot: snapshot, FeedValues(call.node, call.statement))
     var visible = change
-    if let before = rows[0], try !restrictions.shows(before, of: layout.table) { visible.before = nil }
-    if let after = rows[1], try !restrictions.shows(after, of: layout.table) { visible.after = nil }
+    if let before = rows[0], try !restrictions.shows(before, of: source.table.descriptor) { visible.before = nil }
+    if let after = rows[1], try !restrictions.shows(after, of: source.table.descriptor) { visible.after = nil }
     return visible.before == nil && visible.after == nil ? nil : visible
   }
 }

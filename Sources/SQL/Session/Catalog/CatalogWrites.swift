@@ -23,6 +23,7 @@ struct CatalogWrites {
   /// The keys that may stand for unused storage even if the transaction commits.
   private var released: [CatalogKey] = []
   var copies = StorageCopies()
+  var resets = FeedResets()
   /// Nil until the first write of an object or of statistics.
   var growth: CatalogGrowth?
 
@@ -58,6 +59,7 @@ struct CatalogWrites {
     released += keys[count...].filter { if case .claim = $0 { true } else { false } }
     keys.removeSubrange(count...)
     growth?.rollBack(toPosition: count)
+    resets.rollBack(toPosition: count)
   }
 
   /// Forgets all writes, and returns the keys that the sweeper has to examine.

@@ -59,6 +59,12 @@ package struct DefinitionWriter {
     if level != .open { changes.concernsFences = true }
   }
 
+  /// Makes the commit end the feeds of a table. It follows the write of the descriptor that is the reason. See `FeedResets`.
+  package func resetFeeds(of table: OID, isAnnounced: Bool) {
+    let position = changes.writes.keys.count
+    changes.writes.resets.add(table, isAnnounced: isAnnounced, position: position)
+  }
+
   /// Returns the number of rows that the transaction has written to a table while `body` ran.
   package func rowsWritten(to table: OID, by body: () throws -> Void) rethrows -> Int {
     let before = transaction.changedRows.count(in: table)
@@ -83,6 +89,7 @@ package struct DefinitionWriter {
       changes.writes.versions = try CatalogCommit(transaction.catalogTable(), in: transaction).writeVersion(
         changing: changes.writes.keys, growth: changes.writes.growth)
       try changes.writes.copies.write(in: transaction)
+      try changes.writes.resets.write(in: transaction)
     }
   }
 

@@ -181,7 +181,7 @@ final class RouteDispatcher {
           isolation, isReadOnly: isReadOnly, now: DateTime(microseconds: Int64(clock.wallSeconds) * 1_000_000))
       }
       submitter.submit(Operation.transaction(call).scoped(scope), head, view.startedAt, handle, connection, session)
-    case .operation(.feed(.subscribe(let name, let table, _))):
+    case .operation(.feed(.subscribe(let name, let table, _, _))):
       let user = identities.user(view, connection)
       let owner = String(decoding: user.utf8.prefix(TableLimits.pinOwnerBytesMax - 3), as: UTF8.self)
       submitter.submit(
