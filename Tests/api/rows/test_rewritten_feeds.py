@@ -1,0 +1,126 @@
+"""Tests what change feeds, bookmarks and watches show of online rewrites."""
+
+import marks
+import test_partitioned_feeds
+from test_changes import brief
+from test_partitioned_feeds import in_commit_order
+from test_watches import query
+
+ROW_COUNT = 250
+# Each keeps the rows' columns and keys, and can follow the one before it.
+JOBS = ("fs_distribute('{@:k}', groups => 2", "fs_split_group('@', 1", "fs_isolate('@', '7'", "fs_undistribute('{@}'", "fs_rewrite('@'")
+
+
+class RewrittenFeeds(test_partitioned_feeds.FeedCase):
+    def create(self, options=""):
+        self.sql(f"create table @ (k int primary key, v int) {options}; insert into @ select k, 0 from generate_series(1, {ROW_COUNT}) k")
+
+    def start(self, call):
+        """Starts a job, and returns its id when it has copied some of the rows."""
+        return self.sql(f"call {call}, pause_after_rows => 1, pause_before => 'exchange')").fetchone()[0]
+
+    def of_table(self, lines):
+        """Returns the lines for the test's table, and asserts that there are none for its partitions."""
+        own = [line for line in lines if self.name in line["table"]]
+        self.assertLessEqual({line["table"] for line in own}, {self.name})
+        return own
+
+    def snapshot_of_all_tables(self):
+        """Like `read`. Such a snapshot can fail while the storage of an earlier job is being removed."""
+        results = []
+
+        def attempt():
+            try:
+                results.append(self.read("snapshot=true"))
+            except (AssertionError, ConnectionError) as error:
+                if "snapshot-too-old" not in str(error):
+                    raise
+            return results
+
+        self.database.wait(attempt, "a snapshot succeeds")
+        return results[0]
+
+    def check_consumers(self, calls, options=""):
+        """Runs jobs while the row with the key 7 is updated, before and after each exchange."""
+        self.create(options)
+        self.sql("""create role @_reader login in role fs_changes; grant select on @ to @_reader;
+                    alter table @ enable row level security; create policy shown on @ using (k = 7)""")
+        self.bookmark()
+        running = [self.follow(), self.watch(key=7), self.watch(self.as_role(f"{self.name}_reader"))]
+        expected = []
+        for call in calls:
+            job = self.start(call)
+            self.sql("update @ set v = v + 1 where k = 7")
+            self.sql(f"call fs_resume_rewrite({job})")
+            self.sql("update @ set v = v + 1 where k = 7")
+            changes = [("u", 7, len(expected) + n, len(expected) + n + 1) for n in (0, 1)]
+            for feed in running:
+                self.assertEqual(brief(self.take(feed, 2)), changes, call)
+            expected += changes
+        start = running[0].start
+        for text, path in ((f"bookmark={self.name}", "/v1/changes"), (query(self.name, after=start), "/v1/changes"),
+                           (query(self.name, key=7, after=start), "/v1/watch")):
+            lines, checkpoint = self.read(text, path)
+            self.assertEqual(brief(self.of_table(lines)), expected, text)
+        # The bookmark no longer depends on the first storage.
+        self.acknowledge(checkpoint)
+        self.sql("delete from @ where k = 7")
+        self.assertEqual(brief(self.read(f"bookmark={self.name}")[0]), [("d", 7, len(expected), None)])
+        self.assertEqual(self.client.call("GET", f"/v1/bookmarks/{self.name}").json["table"], self.name)
+
+    def test_all_continue_through_each_kind_of_job(self):
+        self.check_consumers(JOBS)
+
+    @marks.full
+    def test_hashed_keys_are_watched_across_jobs(self):
+        self.check_consumers([JOBS[0], JOBS[3]], "with (partition = hash)")
+
+    def test_a_feed_of_all_tables_shows_no_copy(self):
+        self.create()
+        self.bookmark(of_all_tables=True)
+        job = self.start(JOBS[0])
+        self.sql("update @ set v = 1 where k = 1")
+        snapshot, middle = self.snapshot_of_all_tables()
+        create, *rows = self.of_table(snapshot)
+        self.assertEqual(create["schema"], "create")
+        self.assertCountEqual([row["key"] for row in rows], range(1, ROW_COUNT + 1))
+        self.sql(f"call fs_resume_rewrite({job})")
+        self.sql("update @ set v = 2 where k = 2")
+        self.sql(f"call fs_cancel_rewrite({self.start(JOBS[1])})")
+        self.sql(f"call {JOBS[1]})")
+        self.sql("update @ set v = 3 where k = 3")
+        expected = [("u", key, 0, key) for key in (1, 2, 3)]
+        for text, changes in ((f"bookmark={self.name}_all", expected), (f"after={middle}", expected[1:])):
+            lines = self.of_table(self.read(text)[0])
+            self.assertEqual(in_commit_order(line for line in lines if line.get("schema") != "alter"), changes)
+        create, *rows = self.of_table(self.snapshot_of_all_tables()[0])
+        self.assertEqual((create["schema"], len(rows)), ("create", ROW_COUNT))
+
+    def test_a_snapshot_during_a_job_has_each_row_once(self):
+        self.create()
+        job = self.start(JOBS[0])
+        feed = self.follow(snapshot="true")
+        self.assertCountEqual([row["key"] for row in feed.rows], range(1, ROW_COUNT + 1))
+        self.sql(f"call fs_resume_rewrite({job})")
+        self.sql("delete from @ where k = 1")
+        self.assertEqual(brief(self.take(feed, 1)), [("d", 1, 0, None)])
+        self.sql("drop table @")
+        self.assertEqual([(line["schema"], line["table"]) for line in feed if "resolved" not in line], [("drop", self.name)])
+
+    def test_a_new_type_asks_for_a_snapshot(self):
+        self.create()
+        self.bookmark()
+        self.bookmark(of_all_tables=True)
+        for preparation, column in (("select 1", "k"), (f"call {JOBS[0]})", "v")):
+            self.sql(preparation)
+            watch, (_, start) = self.watch(key=1), self.read(f"bookmark={self.name}_all")
+            self.sql(f"call fs_rewrite('@', 'alter {column} type bigint')")
+            self.assert_aborted(watch)
+            self.assert_too_old(query(self.name, after=watch.start), "/v1/watch")
+            self.assert_too_old(f"bookmark={self.name}")
+            rows, checkpoint = self.read(f"bookmark={self.name}&snapshot=true")
+            self.assertEqual(len(rows), ROW_COUNT)
+            self.acknowledge(checkpoint)
+            self.assertEqual(self.read(f"bookmark={self.name}")[0], [])
+            lines = [line for line in self.of_table(self.read(f"after={start}")[0]) if line.get("schema") != "alter"]
+            self.assertEqual([(line.get("schema"), line["description"].get("restored")) for line in lines], [("drop", None), ("create", True)])
