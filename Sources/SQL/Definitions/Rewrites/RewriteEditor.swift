@@ -174,6 +174,7 @@ package struct RewriteEditor {
       let members = try tables(of: job, editor)
       var exchange = RewriteExchange(of: members, editor)
       try exchange.prepare()
+      try FeedCoverage(editor.node).extend(toDatabaseOf: members)
       let oids = members.map { $0.oid }
       let roots = members.filter { $0.partitionOf == nil }.map { $0.oid }
       try lock(members.count > 1 ? [[job], oids] : [oids], awaiting: members.count > 1 ? roots : [], editor)
