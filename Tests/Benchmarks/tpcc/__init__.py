@@ -19,6 +19,6 @@ The results are not comparable with published ones. Docs/Operating/Benchmarks.md
 from .consistency import totals, verify, violations
 from .population import Scale, load
 from .server import Failure, Server
-from .terminals import Outcome, Terminals
+from .terminals import Outcome, Terminals, with_statements
 
-__all__ = ["Failure", "Outcome", "Scale", "Server", "Terminals", "load", "totals", "verify", "violations"]
+__all__ = ["Failure", "Outcome", "Scale", "Server", "Terminals", "load", "totals", "verify", "violations", "with_statements"]

@@ -33,6 +33,22 @@ def script(name):
     return expand(name)
 
 
+def numbered_command(name, number):
+    """Returns the statement or the meta command to which pgbench's messages refer by this number."""
+    commands = re.findall(r"^ *(\\.*$|\w[\s\S]*?(?:;$|\\[ga]set$))", re.sub(r"^ *--.*", "", script(name), flags=re.M), re.M)
+    return " ".join(commands[number].split())
+
+
+def with_statements(errors):
+    """Adds the failed statement to each of pgbench's messages that has its number."""
+    def explain(line):
+        number, position = (re.search(rf"\b{word} (\d+)", line[0]) for word in ("command", "script"))
+        name = list(MIX)[int(position[1])]
+        return f"{line[0]}\n    in {name}: {numbered_command(name, int(number[1]))}"
+
+    return re.sub(r"^pgbench: (?=.*\bscript \d)(?=.*\bcommand \d).*", explain, errors, flags=re.M)
+
+
 def variables(scale):
     """Returns the variables of the scripts. The masks and shifts are the constants A and C of NURand (clause 2.1.6)."""
     return {"warehouses": scale.warehouses, "items": scale.items, "customers": scale.customers, "last_names": scale.last_names,
@@ -70,15 +86,16 @@ class Terminals:
 
     The clients get their home warehouses in turn. Without `has_home`, each transaction chooses one at random, so that a few clients
     use all. `rate` limits the transactions per second of all together. A client retries after 40001 and 40P01, and ends at any other error.
+    Without `retries`, it reports those two errors, and continues with another transaction.
     """
 
-    def __init__(self, servers, scale, clients, seconds=FOREVER_SECONDS, rate=None, has_home=True):
+    def __init__(self, servers, scale, clients, seconds=FOREVER_SECONDS, rate=None, has_home=True, retries=True):
         assert clients >= len(servers), "every server needs a client"
         self._temporary = tempfile.TemporaryDirectory(prefix="tpcc-")
         self._directory = pathlib.Path(self._temporary.name)
         for name in MIX:
             (self._directory / name).write_text(script(name), encoding="utf-8")
-        command = ["pgbench", "--no-vacuum", "--protocol=prepared", f"--time={seconds}", "--max-tries=0", "--verbose-errors", "--log",
+        command = ["pgbench", "--no-vacuum", "--protocol=prepared", f"--time={seconds}", f"--max-tries={0 if retries else 1}", "--verbose-errors", "--log",
                    *(f"--file={name}@{weight}" for name, weight in MIX.items()),
                    *(f"--define={name}={value}" for name, value in variables(scale).items()),
                    f"--define=has_home={has_home}", f"--define=servers={len(servers)}",
@@ -133,7 +150,7 @@ class Terminals:
         for log in self._directory.glob("pgbench_log.*"):
             for _, _, latency, script_number, second, microsecond, *_ in map(str.split, log.read_text().splitlines()):
                 if not latency.isdigit():
-                    # The time ran out before a retry.
+                    # The transaction has failed, and was not retried.
                     continue
                 name = names[int(script_number)]
                 outcome.completed[name] += 1
