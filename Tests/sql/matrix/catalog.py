@@ -1,5 +1,7 @@
 """Finds the objects of a feature, and describes what an event must not change."""
 
+import re
+
 PUBLIC = "'public'::regnamespace"
 
 
@@ -44,14 +46,34 @@ def routines(feature):
 
 def rows(feature, session=None):
     """Returns the number and a digest of the rows of each table."""
-    queries = [f"select 'the rows of {table}', count(*), md5(string_agg(r::text, ',' order by r::text collate \"C\")) from only {table} r"
-               for table in relations(feature, "r")]
-    return set((session or feature.session()).rows(" union all ".join(queries))) if queries else set()
+    return digests(session or feature.session(), relations(feature, "r"), "only")
+
+
+def rows_of_top_tables(feature):
+    """Like `rows`, but the rows of a partition count as those of its table."""
+    return digests(feature.session(), top_tables(feature), "")
+
+
+def digests(session, tables, only):
+    queries = [f"select 'the rows of {table}', count(*), md5(string_agg(r::text, ',' order by r::text collate \"C\")) from {only} {table} r"
+               for table in tables]
+    return set(session.rows(" union all ".join(queries))) if queries else set()
 
 
 def definitions(feature, table=None):
     """Returns a line for each definition of the feature's relations, or of one table and its partitions."""
     scope = f"and (relname = '{table}' or c.oid in (select relid from pg_partition_tree('{table}')))" if table else ""
+    return definitions_where(feature, scope)
+
+
+def definitions_without_partitioning(feature):
+    """Returns the lines of `definitions` that a distribution must keep. They describe a partitioned table as a plain one."""
+    # Only the partitions have the automatic index of expiry.
+    lines = [line for line in definitions_where(feature, "and not relispartition") if not line[0].endswith("_expiry_idx")]
+    return {(name, re.sub(r"^p ", "r ", text) if name.startswith("the properties") else text.replace(" ON ONLY ", " ON ")) for name, text in lines}
+
+
+def definitions_where(feature, scope):
     return set(feature.session().rows(f"""
         with own as (select * from pg_class c where relkind in ('r', 'p', 'v', 'm', 'S') {scope}
                      and {is_own(feature, "relname", "c.oid", "relnamespace")})

@@ -189,20 +189,22 @@ class Split(Event, name="split"):
             self.trial.each(self.merge)
 
 
+def storage_of_main_table(site, feature):
+    """Returns the stored name of that table, or of its first partition."""
+    table = feature.main_table
+    leaf, = feature.session().column(f"select coalesce(min(relid::text), '{table}') from pg_partition_tree('{table}') where isleaf")
+    return site.client().stored_name(f"{feature.database}.public.{leaf}")
+
+
 class Rewriting(Event):
     def rewrite(self, *statements, tables=catalog.top_tables):
         """Runs the statements for each table, and checks that the feature's main table has got other storage."""
-        def storage(feature):
-            table = feature.main_table
-            leaf, = feature.session().column(f"select coalesce(min(relid::text), '{table}') from pg_partition_tree('{table}') where isleaf")
-            return self.site.client().stored_name(f"{feature.database}.public.{leaf}")
-
         def rewrite(feature):
-            before = storage(feature)
+            before = storage_of_main_table(self.site, feature)
             for table in tables(feature):
                 for statement in statements:
                     feature.session().rows(statement.format(table=table))
-            assert storage(feature) != before, f"{feature.name} was not rewritten"
+            assert storage_of_main_table(self.site, feature) != before, f"{feature.name} was not rewritten"
 
         with self.trial.preserving_all():
             self.trial.each(rewrite)
@@ -273,8 +275,8 @@ class Owner(Event, name="owner"):
             self.site.execute("drop role keeper")
 
 
-def hash_partitions(table, schema="public"):
-    return "; ".join(f"create table {schema}.{table}_{n} partition of {schema}.{table} for values with (modulus 2, remainder {n})" for n in (0, 1))
+def hash_partitions(table):
+    return "; ".join(f"create table {table}_{n} partition of {table} for values with (modulus 2, remainder {n})" for n in (0, 1))
 
 
 class Partitions(Event, name="partitions"):
@@ -323,53 +325,107 @@ class Attach(Event, name="attach"):
             self.trial.each(self.detach)
 
 
-class Conversion(Event, name="conversion"):
-    """Replaces the main table by a partitioned one, as step 3 of Docs/Operating/Scale-out.md does."""
+# -- Online rewrites
 
-    omitted = ("*/typed", "partitioning")
-    # The guide says to create these again. They are taken from a dump.
-    CREATED_AGAIN = " (ACL|FK CONSTRAINT|INDEX|MATERIALIZED VIEW|POLICY|ROW SECURITY|TRIGGER|VIEW) "
+class OnlineJobs(Event):
+    """Each feature has one job at a time for its main table. The job can be held, so that the writes of a script go to both copies."""
 
-    def convert(self, feature):
-        session, table = feature.session(), feature.main_table
-        self.site.shell(f'{PG_DUMP} --schema-only --format custom --file {feature.database}.dump', SOURCE=self.site.connection_string(feature.database))
-        incoming_keys = session.rows(f"select conrelid::regclass, conname from pg_constraint where confrelid = '{table}'::regclass")
-        columns = session.rows(f"""
-            select attname, attidentity, pg_get_serial_sequence('{table}', attname) from pg_attribute
-            where attrelid = '{table}'::regclass and attnum > 0 and not attisdropped and attgenerated = ''""")
-        names = ", ".join(name for name, _, _ in columns)
-        serials = [(name, sequence) for name, identity, sequence in columns if sequence and not identity]
-        session.rows(f"""
-            set local filestore.shard_by = 'partition'; create schema parts;
-            create table parts.{table} (like {table} including all) partition by hash (id); {hash_partitions(table, "parts")}""")
-        session.rows("; ".join([
-            f"lock table {table} in exclusive mode",
-            f"insert into parts.{table} ({names}) overriding system value select {names} from {table}",
-            *(f"select setval(pg_get_serial_sequence('parts.{table}', '{name}'), nextval('{sequence}'), false)"
-              for name, identity, sequence in columns if identity),
-            *(f"alter sequence {sequence} owned by none" for _, sequence in serials),
-            *(f"drop {KINDS[kind]} if exists {view} cascade" for kind in "vm" for view in catalog.relations(feature, kind)),
-            *(f"alter table {other} drop constraint {key}" for other, key in incoming_keys),
-            f"drop table {table}", f"alter table parts.{table} set schema public",
-            *(f"alter sequence {sequence} owned by {table}.{name}" for name, sequence in serials)]))
-        dump = self.site.shell(f"""
-            pg_restore --list {feature.database}.dump | {{ grep -E '{self.CREATED_AGAIN}' || true; }} > {feature.database}.list
-            pg_restore --use-list {feature.database}.list --file - {feature.database}.dump""")
-        for statement in re.findall(r"^(?:CREATE|ALTER|GRANT|REVOKE|SET SESSION|RESET SESSION) .*?;$", dump, re.M | re.S):
-            # LIKE has copied the table's own indexes.
-            if f" ON public.{table} USING " in statement and "INDEX" in statement:
-                continue
-            try:
-                session.rows(statement.replace("ALTER TABLE ONLY", "ALTER TABLE").replace("WITH NO DATA", ""))
-            except Failure as failure:
-                if "already exists" not in failure.outcome.text:
-                    raise
+    def __init__(self, trial):
+        super().__init__(trial)
+        self.held_jobs = {}
+
+    def before_set_up(self):
+        # A role can have only a few unfinished jobs.
+        self.site.execute("; ".join(f"create role {feature.identifier}_operator superuser" for feature in self.trial.features))
+
+    def call(self, feature, statement):
+        with contextlib.closing(self.site.connect(feature.database)) as session:
+            session.rows(f"set role {feature.identifier}_operator; set statement_timeout = '{SECONDS_MAX}s'")
+            return session.rows(f"call {statement}")
+
+    def require_state(self, feature, job, state):
+        found = feature.session().rows(f"select state, phase, waiting_for, error from fs_rewrites where id = {job}")
+        assert found[0][0] == state, f"the job of {feature.name} is not {state}: {found}"
+
+    def hold(self, feature, procedure, arguments, phase):
+        (job, _), = self.call(feature, f"{procedure}({arguments}, pause_before => '{phase}')")
+        self.held_jobs[feature] = job
+        self.require_state(feature, job, "paused")
+
+    def complete(self, feature):
+        """Lets the feature's job finish, and checks that the main table has got other storage."""
+        before = storage_of_main_table(self.site, feature)
+        job = self.held_jobs.pop(feature)
+        self.call(feature, f"fs_resume_rewrite({job})")
+        self.require_state(feature, job, "done")
+        assert storage_of_main_table(self.site, feature) != before, f"{feature.name} was not rewritten"
+
+    def finish(self):
+        """Cancels the jobs of the features that have failed meanwhile."""
+        for feature, job in self.held_jobs.items():
+            self.call(feature, f"fs_cancel_rewrite({job})")
+
+
+class OnlineRewrite(OnlineJobs, name="online-rewrite"):
+    """The first change happens before a job's copy, and the second one after another job's copy. A third job changes a type."""
+
+    # These fail with 55006 during a job.
+    SCHEMA_CHANGE = re.compile(r"(create index|create table \w+ partition of|alter type) ")
+    # A change of a type ends feeds and watches, and is refused while rows are attached to leases. That would hide whether they survive the other jobs.
+    WITHOUT_TYPE_CHANGE = ("feeds", "watches", "leases")
+
+    def hold_rewrite(self, feature, phase, actions=""):
+        self.hold(feature, "fs_rewrite", f"'{feature.main_table}', '{actions}'", phase)
+
+    def hold_for_second_change(self, feature):
+        if not any(self.SCHEMA_CHANGE.match(step.text) for step in feature.script.phases["second change"]):
+            self.hold_rewrite(feature, "compare")
+
+    def change_type(self, feature):
+        if feature.script.name not in self.WITHOUT_TYPE_CHANGE:
+            feature.session().rows(f"alter table {feature.main_table} add noise int default 1")
+            self.hold_rewrite(feature, "exchange", "alter noise type bigint")
+            self.complete(feature)
+            feature.session().rows(f"alter table {feature.main_table} drop noise")
+
+    def after_set_up(self):
+        self.trial.each(lambda feature: self.hold_rewrite(feature, "copy"))
 
     def occur(self):
-        self.trial.each(self.convert)
+        with self.trial.preserving_all():
+            self.trial.each(self.complete)
+            self.trial.each(self.hold_for_second_change)
 
     def occur_again(self):
-        pass
+        with self.trial.preserving_all():
+            self.trial.each(lambda feature: feature in self.held_jobs and self.complete(feature))
+            self.trial.each(self.change_type)
+
+
+class Distribution(OnlineJobs, name="distribution"):
+    """The first change happens after the job's copy, and the second one on the distributed table."""
+
+    omitted = ("partitioning",)
+
+    def complete_with(self, feature, leaves):
+        self.complete(feature)
+        query = f"select from pg_partition_tree('{feature.main_table}') where isleaf and level > 0"
+        assert len(feature.session().rows(query)) == leaves, f"{feature.name} has not {leaves} partitions"
+
+    def undistribute(self, feature):
+        self.hold(feature, "fs_undistribute", f"'{{{feature.main_table}}}'", "exchange")
+        self.complete_with(feature, leaves=0)
+
+    def after_set_up(self):
+        self.trial.each(lambda feature: self.hold(feature, "fs_distribute", f"'{{{feature.main_table}}}', 'id', 2", "compare"))
+
+    def occur(self):
+        with self.trial.preserving(catalog.rows_of_top_tables, catalog.definitions_without_partitioning):
+            self.trial.each(lambda feature: self.complete_with(feature, leaves=2))
+
+    def occur_again(self):
+        with self.trial.preserving(catalog.rows_of_top_tables, catalog.definitions_without_partitioning):
+            self.trial.each(self.undistribute)
 
 
 # -- Copies
