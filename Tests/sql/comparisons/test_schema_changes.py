@@ -4,6 +4,7 @@ import unittest
 
 import marks
 from schema import ledger, steps
+from schema.operations import rewrites
 from schema.search import Search, Testbed
 
 TABLE = ["create table t1 (id int primary key, a int, trail text)", "insert into t1 values (1, 1, '#1.0'), (2, 2, '#1.1')"]
@@ -52,6 +53,16 @@ class OneSession(Case):
         self.assert_finds("table contents", "update t1 set a = 5 /*filestore + 1*/")
         self.assert_finds("slot", "/*slot test_decoding*/", "update t1 set a = 5 /*filestore + 1*/")
         self.assert_finds("catalog of columns", "alter table t1 add b int /*filestore default null::int + 1*/")
+
+    def test_jobs_are_compared_with_their_equivalents(self):
+        widen = "alter table t1 alter a type bigint /*job call fs_rewrite('t1', 'alter a type {}')*/"
+        hold, undo = (rewrites.call(*call) for call in (
+            ("fs_distribute", "'{public.t1:id}', groups => 2, pause_before => 'compare'"), ("fs_undistribute", "'{public.t1}'")))
+        program = [*TABLE, "/*slot test_decoding*/", widen.format("bigint"), hold, "update t1 set a = 7", rewrites.FINISH, "delete from t1 where id = 1"]
+        outcome = self.testbed.run([*program, undo, rewrites.FINISH, steps.CHECK])
+        self.assertEqual((outcome.difference and outcome.difference.describe(), outcome.uses), (None, set()))
+        self.assert_finds("catalog of columns", widen.format("smallint"))
+        self.assert_finds("rows", hold, rewrites.FINISH, "select count(*) from only t1")
 
     def test_a_program_continues_after_an_explained_difference(self):
         refused = ["create table t2 (a numeric primary key)", "alter table t1 add foreign key (a) references t2"]

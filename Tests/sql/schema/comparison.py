@@ -86,7 +86,7 @@ class _Run:
     def _run_step(self, step):
         self._history.append(step)
         self._transaction = [step] if self._theirs.is_idle else [*self._transaction, step]
-        is_outside_session = step in (steps.CHECK, steps.SWITCH) or steps.annotation(step, "slot") or steps.annotation(step, "api")
+        is_outside_session = step in (steps.CHECK, steps.SWITCH) or any(steps.annotation(step, name) for name in ("slot", "api", "job"))
         if is_outside_session and not self._theirs.is_idle:
             # Only shrinking can put such a step into a transaction, for whose locks it would then wait.
             return
@@ -96,6 +96,8 @@ class _Run:
             self._ours, self._theirs = next(self._turns)
         elif plugin := steps.annotation(step, "slot"):
             self._slots = [state.Slot(server.observer, plugin) for server in (self._filestore, self._postgres)]
+        elif steps.annotation(step, "job"):
+            self._compare_job(step)
         else:
             compare_step = self._compare_call if is_outside_session else self._compare_statement
             compare_step(step)
@@ -125,6 +127,16 @@ class _Run:
         # The row API has its own error codes.
         if (ours.state is None) != (theirs.state is None) or ours.state == "internal":
             self._explain("outcome", ours, theirs)
+
+    def _compare_job(self, step):
+        ours = self._filestore.run_job(step)
+        theirs = self._postgres.call(step)
+        # A job looks for obstacles before it reads a row, so it can have another error.
+        if (ours.state is None) != (theirs.state is None) or (ours.state or "").startswith("XX"):
+            self._explain("outcome", ours, theirs)
+        # The rules for a blocking rewrite do not apply. A job sends nothing.
+        if self._slots and (sent := self._slots[0].read()):
+            raise Found(Difference("slot after a job", sent, history=list(self._history)))
 
     def _compare_slots(self):
         """Compares each table by itself, so that a rule for one cannot hide the changes of another."""

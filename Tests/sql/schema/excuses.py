@@ -3,6 +3,7 @@
 import collections
 import re
 
+from . import steps
 from .changes import inserts_all_rows, is_insertion, table_of
 from .differences import Remedy, Rules
 
@@ -22,6 +23,83 @@ def is_row_error(result):
 def refuses(difference, *messages):
     """Returns whether FileStore has answered 0A000 with one of these messages."""
     return difference.states[:1] == ("0A000",) and any(message in difference.ours.message for message in messages)
+
+
+# -- online rewrites (Docs/Operating/Rewrites.md and Docs/SQL/Distributed-tables.md)
+
+
+def distributions(difference):
+    """Returns the column of each table that the program has distributed and not yet gathered, by the table's name without its schema."""
+    columns = {}
+    last_job = ""
+    for step in difference.history:
+        if found := re.search(r"fs_distribute\('\{\w+\.(\w+):(\w+)", step):
+            columns[found[1]] = found[2]
+        elif steps.annotation(step, "job") == steps.FINISH_JOB and "fs_undistribute" in last_job:
+            columns.clear()
+        last_job = steps.annotation(step, "job") or last_job
+    return columns
+
+
+@rule(Remedy.OMIT_STEP)
+def obstacle_to_an_online_rewrite(difference):
+    """A job refuses what it cannot do while writers continue, and a table that could not be partitioned."""
+    if not difference.step_has(r"/\*job call") or difference.states[1:] != (None,):
+        return False
+    if difference.ours.state == "55000" and re.fullmatch("index .* is not valid", difference.ours.message):
+        return True
+    if difference.step_has("fs_distribute"):
+        # 42704: the type has no hash function. 42P17: the column is generated.
+        return difference.ours.state in ("0A000", "42704", "42P17")
+    if difference.step_has("fs_rewrite"):
+        return difference.step_has("^alter table") and difference.ours.state == "0A000"
+    return not distributions(difference) and "is not distributed" in difference.ours.message
+
+
+@rule(Remedy.OMIT_STEP)
+def stored_statement_that_names_the_physical_table(difference):
+    """In a distributed table, ONLY finds no rows, and `tableoid` is that of a partition."""
+    tables = "|".join(distributions(difference))
+    if not tables or difference.aspect not in ("rows", "tag", "traces"):
+        return False
+    return difference.history_has(rf"^(prepare|declare|create) .*(\bonly|tableoid.* from) (\w+\.)?({tables})\b")
+
+
+def may_move_rows(difference):
+    """Returns whether a table is distributed, and the transaction can update its distribution column."""
+    columns = "|".join(distributions(difference).values())
+    if not columns:
+        return False
+    assigns = rf"\bset (?:(?! where ).)*\b({columns})\b(?:[\w, ]*\))? = "
+    has_action = difference.history_has("on (update|delete) (cascade|set )") and difference.transaction_has(r"\b(update|delete|merge)\b")
+    is_indirect = difference.transaction_has(r"^(execute|call) |\bfn\d") or difference.history_has("^create .*trigger")
+    return difference.transaction_has(assigns) or has_action or (is_indirect and difference.history_has(assigns))
+
+
+@rule(Remedy.NONE)
+def moved_row_in_a_slot(difference):
+    """An update that moves a row to another generated partition is sent as a deletion and an insertion."""
+    if difference.aspect != "slot" or not may_move_rows(difference):
+        return False
+    ours, theirs = (collections.Counter(change.split(": ")[1][0] for change in side) for side in (difference.ours, difference.theirs))
+    is_distributed = table_of((difference.ours + difference.theirs)[0]).split(".")[-1] in distributions(difference)
+    return is_distributed and set(theirs) == {"U"} and ours == {"D": theirs["U"], "I": theirs["U"]}
+
+
+@rule(Remedy.OMIT_STEP)
+def triggers_of_a_moved_row(difference):
+    """An update that moves a row to another generated partition fires the row triggers of DELETE and INSERT instead of AFTER UPDATE."""
+    if difference.aspect != "traces" or not may_move_rows(difference):
+        return False
+    table = rf" on \w+\.({'|'.join(distributions(difference))}) "
+    return any(re.search(f"ROW (DELETE|INSERT){table}", trace) for trace in difference.ours) or any(
+        re.search(f"AFTER ROW UPDATE{table}", trace) for trace in difference.theirs)
+
+
+@rule(Remedy.OMIT_STEP)
+def trigger_that_changes_the_distribution_column(difference):
+    """The partition of a new row is chosen before its triggers run."""
+    return bool(distributions(difference)) and difference.states[:1] == ("0A000",) and is_row_error(difference.ours)
 
 
 # -- what PostgreSQL leaves open

@@ -10,12 +10,16 @@ import random
 from . import ledger, steps
 from .catalog import Catalog
 from .choices import FEATURES, Choices, Inapplicable
-from .operations import OPERATIONS, access, hierarchies, objects, row_api, tables, triggers, writes
+from .operations import OPERATIONS, access, hierarchies, objects, rewrites, row_api, tables, triggers, writes
 from .operations.registry import Purpose
 
 # The weights of the purposes in one session, and in concurrent transactions.
 WORKING = {Purpose.BUILD: 1.2, Purpose.CHANGE: 3.5, Purpose.ROWS: 5, Purpose.SESSION: 1}
 CONTENDING = {Purpose.BUILD: 0.5, Purpose.CHANGE: 1, Purpose.ROWS: 8, Purpose.SESSION: 0.5}
+# The mix between the steps of an online rewrite.
+ONLY_ROWS = {Purpose.ROWS: 1}
+# The share of the programs that have online rewrites.
+ODDS_OF_REWRITES = 0.3
 # A program has each feature with the probability 0.5, except for those that many others need, and those that exclude others.
 ODDS = {"transactions": 0.85, "foreign keys": 0.7, "partitions": 0.65, "deferral": 0.6, "policies": 0.3, "temporary": 0.25, "row API": 0.35,
         "many rows": 0.04, "large values": 0.06, "sharding": 0.15, "extended protocol": 0.3, "namesakes": 0.3, "collations": 0.3}
@@ -28,10 +32,11 @@ TRANSACTION_CONTROL = ("begin", "commit", "rollback", "savepoint", "release")
 
 
 class Generator:
-    """Makes one program, on two sessions of PostgreSQL in an empty database."""
+    """Makes one program, on two sessions of PostgreSQL in an empty database. The equivalents of jobs run on `observer`."""
 
-    def __init__(self, connections, seed, sessions):
+    def __init__(self, connections, observer, seed, sessions, has_jobs=True):
         self._connection, self._other_connection = connections
+        self._observer = observer
         self._sessions = sessions
         self._random = random.Random(f"{seed} {sessions}")
         features = {name for name in FEATURES if self._random.random() < ODDS.get(name, 0.5)}
@@ -48,6 +53,8 @@ class Generator:
         # Each program also favors some operations, so that it repeats them.
         self._weights = {one: one.weight * self._random.choice((0.3, 1, 1, 3)) for one in OPERATIONS if features.issuperset(one.features)}
         self._tolerance = self._random.choice((0.15, 0.3, 0.6))
+        # Release 1.2 has no jobs. This choice has its own generator, so that the other programs are the same for each release.
+        self._has_rewrites = has_jobs and random.Random(f"{seed} rewrites").random() < ODDS_OF_REWRITES
         self._program = []
 
     def program(self):
@@ -103,7 +110,9 @@ class Generator:
     def _work(self, length):
         choose = self._choose
         while len(self._program) < length:
-            if choose.chance(0.15, "roles"):
+            if self._has_rewrites and choose.chance(0.12):
+                self._rewrite_online()
+            elif choose.chance(0.15, "roles"):
                 self._probe_rights()
             elif choose.chance(0.45, "transactions"):
                 self._transaction(WORKING, self._random.randint(2, 9))
@@ -115,6 +124,25 @@ class Generator:
                 self._program.append(steps.CHECK)
         # The final check runs in another session, which cannot see these tables.
         self._keep(*(f"table {table.name}" for table in choose.catalog.of_kind("r") if table.is_temporary))
+
+    def _draw_jobs(self, *makers):
+        try:
+            return self._choose.pick(makers)(self._choose)
+        except Inapplicable:
+            return []
+
+    def _rewrite_online(self):
+        """Adds jobs. The steps between them change no definition, which would fail during a job."""
+        choose = self._choose
+        for position, step in enumerate(self._draw_jobs(rewrites.alter, rewrites.alter, rewrites.write_anew, rewrites.distribute)):
+            for _ in range(self._random.randint(1, 3) if position else 0):
+                if choose.chance(0.25, "transactions"):
+                    self._transaction(ONLY_ROWS, self._random.randint(2, 4))
+                else:
+                    self._add(lambda: self._draw(ONLY_ROWS))
+            self._program.append(step)
+            self._observer.run_step(step)
+            choose.catalog = Catalog(self._connection)
 
     def _switch(self):
         """Continues in the other session, whose cached plans and definitions may be out of date."""
@@ -178,8 +206,11 @@ class Generator:
         self._program += ledger.SETUP + [steps.CHECK]
         length += len(ledger.SETUP)
         while len(self._program) < length:
+            jobs = self._draw_jobs(rewrites.write_anew, rewrites.distribute) if self._has_rewrites and self._choose.chance(0.4) else []
+            # One of the jobs runs beside the round. Each job has two steps.
+            cut = self._random.randrange(1, len(jobs), 2) if jobs else 0
             scripts = [self._script(session) for session in range(1, self._sessions + 1)]
-            self._program += self._interleave(scripts) + [steps.CHECK]
+            self._program += jobs[:cut] + self._interleave(scripts) + jobs[cut:] + [steps.CHECK]
 
     def _script(self, session):
         """Returns a session's steps in one round. The first session takes locks, and the others tend to need the same rows."""
@@ -218,7 +249,8 @@ class Generator:
     def _draw(self, mix):
         (purpose,) = self._random.choices(list(mix), list(mix.values()))
         candidates = [one for one in self._weights if one.purpose is purpose]
-        return self._random.choices(candidates, [self._weights[one] for one in candidates])[0].make
+        make = self._random.choices(candidates, [self._weights[one] for one in candidates])[0].make
+        return rewrites.without_physical_tables(make) if mix is ONLY_ROWS else make
 
     def _add(self, draw, tolerance=None, attempts=30, keeps_denials=False):
         """Tries the operations that `draw` returns until a step is kept. Returns false if none was."""

@@ -71,9 +71,18 @@ class _Run:
             self._check()
         elif steps.annotation(step, "api"):
             self._filestore.call(step)
+        elif steps.annotation(step, "job"):
+            self._run_job(step)
         else:
             self._clients[int(steps.annotation(step, "session") or 0)].queue.append(step)
             self._advance()
+
+    def _run_job(self, step):
+        """A job waits for open transactions. It may fail, because the sessions can change or drop its table."""
+        self._finish_transactions()
+        result = self._filestore.run_job(step)
+        if result.state and result.state.startswith(INTERNAL_ERRORS):
+            self._explain("internal error", f"{result.state} {result.message}, in: {step}")
 
     def _advance(self):
         """Runs the queued steps, until each session is either idle or waiting."""

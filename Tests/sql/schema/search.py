@@ -10,7 +10,7 @@ from .differences import Difference, Found
 from .excuses import EXCUSES
 from .generation import Generator
 from .known import KNOWN
-from .servers import FileStore, Postgres
+from .servers import FileStore, Postgres, is_release_1_2
 from .shrinking import shrink
 
 # PostgreSQL's backends become several times slower in the course of a few thousand uses, although its catalogs are vacuumed.
@@ -32,8 +32,9 @@ class Testbed(contextlib.ExitStack):
         self._filestore = None
 
     def generate(self, seed):
-        with self._reference().sessions() as connections:
-            return Generator(connections, seed, self._sessions).program()
+        reference = self._reference()
+        with reference.sessions() as connections:
+            return Generator(connections, reference.observer, seed, self._sessions, has_jobs=not is_release_1_2()).program()
 
     def run(self, program):
         """Returns the program's `Outcome`."""

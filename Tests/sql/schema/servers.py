@@ -8,6 +8,7 @@ import json
 import os
 import re
 import subprocess
+import time
 from pathlib import Path
 
 import postgres
@@ -161,18 +162,20 @@ class Postgres(Server):
                 session.require("close all; reset session authorization; reset role; reset all; deallocate all; discard temp; discard sequences")
 
     def call(self, step):
-        """Runs the statement that is equivalent to a call of the row API."""
+        """Runs the statement that is equivalent to a call of the row API, or to a job."""
         return self.observer.run_step(step)
 
 
 @functools.cache
-def has_check_command():
-    return not subprocess.run([FSCLUSTER, "--version"], capture_output=True, text=True, check=True).stdout.startswith("1.2.")
+def is_release_1_2():
+    return subprocess.run([FSCLUSTER, "--version"], capture_output=True, text=True, check=True).stdout.startswith("1.2.")
 
 
 class FileStore(Server):
     def __init__(self, add_cleanup, nodes):
         self.nodes = list(range(1, nodes + 1))
+        # The job that the program has started, and not yet finished.
+        self._job = None
         self.cluster = Cluster("tester", ports=free_ports(nodes))
         add_cleanup(self._destroy)
         # Programs may leave orphans on purpose. `damage` knows when they have.
@@ -207,9 +210,42 @@ class FileStore(Server):
         response = self._http.request(self.nodes[0], method, path, None if body == "null" else body.encode(), headers)
         return Result(response.code, response.json["detail"] if response.code else "")
 
+    def run_job(self, step):
+        """Starts or finishes a step's online rewrite."""
+        text = steps.annotation(step, "job")
+        if text == steps.FINISH_JOB:
+            return self._finish_job()
+        # Only shrinking can remove the end of the previous job.
+        result = self._finish_job()
+        if result.state is None:
+            result = self.observer.run(text)
+            self._job = None if result.state else result.rows[0][0]
+        return result
+
+    def _finish_job(self):
+        deadline = time.monotonic() + HANG_SECONDS
+        while self._job:
+            (state, *details), = self.observer.rows(f"select state, error_code, error, phase, waiting_for from fs_rewrites where id = {self._job}")
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"job {self._job} does not end: {state} {details}")
+            if state == "paused":
+                self.observer.require(f"call fs_resume_rewrite({self._job}, wait => false)")
+            elif state == "done":
+                self._job = None
+            elif state in ("failed", "cancelled"):
+                self._job = None
+                return Result(details[0] or "57014", details[1] or state)
+            else:
+                time.sleep(0.02)
+        return Result(None)
+
+    def clear(self):
+        self._finish_job()
+        super().clear()
+
     def damage(self):
         """Returns the problems that `fscluster check` finds, as pairs of a kind and a text. Release 1.2 lacks that command."""
-        if not has_check_command():
+        if is_release_1_2():
             return []
         done = subprocess.run([FSCLUSTER, "check", "--json", "--directory", self.cluster.path], capture_output=True, text=True, timeout=300)
         if not done.stdout:

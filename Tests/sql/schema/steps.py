@@ -3,6 +3,8 @@
     /*filestore TEXT*/          FileStore runs TEXT as a part of the statement.
     /*data ROW|ROW*/            The input of COPY.
     /*api METHOD PATH BODY*/    FileStore gets this call of the row API instead of the statement.
+    /*job call PROCEDURE(…)*/   FileStore starts this online rewrite instead of the statement, outside the session.
+    /*job finish*/              FileStore lets that job finish, if it was held or not waited for.
     /*extended*/                The statement uses the extended protocol, with parameters for some of its constants.
     /*session N*/               The session that runs the step, in a program with several.
     /*slot PLUGIN*/             As a whole step: create a replication slot, and compare its output from now on.
@@ -14,6 +16,7 @@ import re
 
 CHECK = "/*check*/"
 SWITCH = "/*switch*/"
+FINISH_JOB = "finish"
 COMMENT = re.compile(r"/\*(\w+) ?(.*?)\*/")
 
 
@@ -50,6 +53,8 @@ def command(step):
     """Returns the words that name the step's command, such as `alter table add unique`, without names and values."""
     if call := annotation(step, "api"):
         return f"row API {call.split()[0]}"
+    if job := annotation(step, "job"):
+        return f"job {job.partition('(')[0]}"
     text = for_filestore(step)
     if action := re.match(r"(alter \w+) (?:only )?\S+ (.*)", text):
         words = [word for word in action[2].split() if re.fullmatch(r"[a-z]{3,}", word) and word not in ("constraint", "column")]
