@@ -5,6 +5,7 @@ function reports `current_user` in a notice. Both servers must report the same r
 
 The client has a hostile search path. The function calls `abs` without a schema, and an intruder's function of that name reports its
 role too. The intruder can become no other role, so its function must not run as a role as which PostgreSQL does not run it.
+A distributed table and its generated partitions must behave like PostgreSQL's plain table.
 unattended.py has the contexts without a client.
 
     rights.py --server CONNINFO --reference CONNINFO [PLACE...]
@@ -13,6 +14,7 @@ The user of both connections must be a superuser. The script creates its roles a
 """
 
 import argparse
+import enum
 import itertools
 import sys
 from dataclasses import dataclass
@@ -69,6 +71,10 @@ class Place:
     @property
     def is_index(self):
         return " index " in self.after or " exclude " in self.after
+
+    @property
+    def can_be_distributed(self):
+        return not self.clause and " exclude " not in self.after
 
 
 def constraint(text):
@@ -199,6 +205,27 @@ WITHOUT_REMOVALS = {name for name in ROW_STATEMENTS if name.startswith(("select"
 WITHOUT_CALLS = {"analyze", "add foreign key"}
 
 
+class Layout(enum.Enum):
+    """How FileStore stores `base`. PostgreSQL always has it as the place defines it."""
+
+    PLAIN = "as the place defines it"
+    DISTRIBUTED = "in two generated partitions"
+    PARTITION = "in one generated partition, which the statements name instead"
+
+    def suits(self, place):
+        if self is Layout.PARTITION and (place.target != "base" or "truncate" in place.after):
+            return False
+        return self is Layout.PLAIN or place.can_be_distributed
+
+    def has(self, statement_name):
+        """Most schema changes have other rules for a partitioned table."""
+        if self is Layout.PLAIN or statement_name == "copy from":
+            return True
+        if self is Layout.DISTRIBUTED:
+            return statement_name in ROW_STATEMENTS or statement_name.endswith("truncate")
+        return "{}" in ROW_STATEMENTS.get(statement_name, "")
+
+
 def quoted(statement):
     return f"$quoted${statement}$quoted$"
 
@@ -285,6 +312,11 @@ class Server:
             reset role""")
         self.admin.require(ROWS)
 
+    def distribute(self, groups):
+        """Distributes `base`, and returns the name of one partition."""
+        self.admin.require(f"call fs_distribute('{{base:id}}', groups => {groups})")
+        return self.admin.require("select inhrelid::regclass from pg_inherits where inhparent = 'base'::regclass").rows[0][0]
+
     def run(self, context, statement):
         """Returns the SQLSTATE of the first error or None, and the roles that the function has reported."""
         self.roles, state = set(), None
@@ -327,25 +359,33 @@ def is_acceptable(actual, expected, place, statement_name, context, path):
     return actual[0] == expected[0] and not surplus and not lacking
 
 
-def compare(server, reference, name, selects=lambda context, statement: True):
+def compare(server, reference, name, selects=lambda context, statement: True, layout=Layout.PLAIN):
     """Runs the cases of one place that `selects` accepts by their names. Returns the descriptions of those that differ, and the number in
     which PostgreSQL has called the function."""
     place, differences, calls = PLACES[name], [], 0
     server.create(place)
     reference.create(place)
+    target = place.target
+    if layout is Layout.DISTRIBUTED:
+        server.distribute(groups=2)
+    elif layout is Layout.PARTITION:
+        target = server.distribute(groups=1)
     paths = (HOSTILE_PATH, PLAIN_PATH) if place.is_index else (HOSTILE_PATH,)
     for path, (context_name, context) in itertools.product(paths, CONTEXTS.items()):
         for one in (server, reference):
             one.client.require(f"set search_path = {path}")
         for statement_name, template in context.statements.items():
-            if not selects(context_name, statement_name):
+            if not selects(context_name, statement_name) or not layout.has(statement_name):
                 continue
             expected = intended(name, statement_name, context, reference)
             # Any other error means that the statement does not apply to this place.
             if expected[0] not in (None, "42501"):
                 continue
-            actual = server.run(context, template.format(place.target))
+            actual = server.run(context, template.format(target))
             calls += bool(expected[1])
+            if layout is Layout.PARTITION and "create policy" in place.after:
+                # A role that policies restrict may not name a partition.
+                expected = "42501", frozenset()
             if not is_acceptable(actual, expected, place, statement_name, context, path):
                 differences.append(f"{name}; {statement_name}; {context_name}; {path}: {describe(actual)} instead of {describe(expected)}")
     return differences, calls
@@ -360,12 +400,14 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", required=True, help="libpq connection string of FileStore")
     parser.add_argument("--reference", required=True, help="libpq connection string of PostgreSQL")
+    parser.add_argument("--layout", choices=[layout.name.lower() for layout in Layout], default="plain", help="how FileStore stores the table")
     parser.add_argument("places", nargs="*", help="by default all")
     options = parser.parse_args()
     server, reference, failures = Server(options.server), Server(options.reference), 0
+    layout = Layout[options.layout.upper()]
     try:
-        for name in options.places or PLACES:
-            differences, calls = compare(server, reference, name)
+        for name in options.places or [name for name, place in PLACES.items() if layout.suits(place)]:
+            differences, calls = compare(server, reference, name, layout=layout)
             print(*differences, f"{name}: {len(differences)} differences, {calls} cases with a call", sep="\n", flush=True)
             failures += len(differences)
     finally:

@@ -276,6 +276,14 @@ class Cell:
             return False
         return self.names[2] == "security definer" or (self.names[2] == "function" and self.names[0] == "before row trigger")
 
+    @property
+    def distributable_tables(self):
+        """The tables that can be distributed by `k`."""
+        tables = {self.root, self.table}
+        if self.place.clause or "exclude" in self.place.after:
+            tables.remove(self.table)
+        return [] if self.reach.is_partitioned else sorted(tables)
+
     def _fill(self, template):
         fields = {"n": self.number, "event": self.reach.event, "row": "old" if self.reach.event == "delete" else "new"}
         fields["t"] = self.table

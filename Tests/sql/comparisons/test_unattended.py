@@ -80,7 +80,11 @@ class Contexts(Case):
     def test_all_pairs_of_a_place_a_reach_and_a_code(self):
         self.check(selected(stored_code.pairs))
 
-    def check(self, cells):
+    @marks.full
+    def test_each_kind_of_place_in_distributed_tables(self):
+        self.check(selected(stored_code.pairs_of_kinds), is_distributed=True)
+
+    def check(self, cells, is_distributed=False):
         expected = unattended.ranks_in_postgresql(reference.start(self.addCleanup), cells)
         matrix = self.matrix(Database(self.addCleanup), cells)
         with self.context(f"{len(cells)} cells are created"):
@@ -90,6 +94,9 @@ class Contexts(Case):
             matrix.attach(unattended.TIMED_LEASE, {cell.names[1]: cell for cell in cells if cell.names[2] != "security definer"}.values(), "10s")
             with self.context("the code is stored"):
                 matrix.define()
+            if is_distributed:
+                with self.context("the tables are distributed") as problems:
+                    problems += matrix.distribute()
             with self.context("a client deletes") as problems:
                 problems += matrix.delete_as_client(expected)
             self.check_trusted_author(matrix)

@@ -148,6 +148,15 @@ class Matrix:
         execute_all(self.session, (cell.definition() for cell in self.cells))
         self.take_ranks()
 
+    def distribute(self):
+        """Distributes the tables as the superuser. Describes the code that has run as that role."""
+        tables = [table for cell in self.cells for table in cell.distributable_tables]
+        for start in range(0, len(tables), 20):
+            self.session.execute(f"call fs_distribute(array{tables[start:start + 20]}, 'k', 2)")
+        partitioned = {name for name, in self.session.execute("select relname from pg_class where relkind = 'p'")}
+        assert tables and partitioned >= set(tables), set(tables) - partitioned
+        return self.escalations(allowed=RANKS[:-1])
+
     @contextlib.contextmanager
     def renewing(self, key):
         """Keeps the leases of a key alive."""
