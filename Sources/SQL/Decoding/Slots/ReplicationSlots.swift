@@ -54,6 +54,17 @@ struct ReplicationSlots: SlotCommands {
     }
   }
 
+  /// Measures the changes that the slot with this subscription needs. Returns nil if the slot is being created, is gone, or has
+  /// lost changes.
+  ///
+  /// The subscription's own cursor cannot be measured from: that of a new slot is older than the first change that the shards capture.
+  func backlog(ofSubscription name: String) throws -> BacklogSize? {
+    guard let store = try SlotStore(session.node, session.advisoryLocks),
+      let slot = try store.slots().first(where: { $0.subscription == name }), slot.epoch != nil
+    else { return nil }
+    return try session.node.backlog(of: name, after: slot.restart.timestamp)
+  }
+
   /// Invalidates the slot if its changes are gone.
   private func measure(_ listed: SlotRecord, of database: DatabaseDescriptor, in store: SlotStore) throws
     -> SlotStatus.Retained

@@ -17,6 +17,7 @@ package protocol SlotCommands {
   func currentLSN() throws -> LogSequenceNumber
   func announcedLSN() throws -> LogSequenceNumber
   func list(checksRetention: Bool) throws -> [SlotStatus]
+  func backlog(ofSubscription name: String) throws -> BacklogSize?
   func create(_ name: String, plugin: String, isTemporary: Bool, atTransactionSnapshot: Bool) throws
     -> LogSequenceNumber
   func drop(_ name: String, waits: Bool) throws
