@@ -248,7 +248,7 @@ class Guards(Case):
         notices = [self.run_for_notices(change(table, -2)) for table in ("retyped", "divided")]
         self.await_poll()
         self.assertEqual([self.count("retyped"), self.count("divided")], [2, 2])
-        for table, (notice,) in zip(("retyped", "part"), notices):
+        for table, (notice,) in zip(("retyped", "divided"), notices):
             self.assertRegex(notice, f'^2 rows are due for expiry in table "{table}"; deletion begins 3600 s after the commit')
 
     def test_bad_values(self):

@@ -35,10 +35,15 @@ struct ExpiryReaction: CatalogReaction {
       else { continue }
       try ExpiryAnnouncer(editor).announceIfDue(in: table.oid)
     }
-    for rewrite in change.storage.rewrites {
+    let recomputed: [TableDescriptor] = change.storage.rewrites.compactMap { rewrite in
       guard let table = catalog.table(rewrite.new.oid),
         catalog.stored.expiryColumns(of: table).contains(where: rewrite.recomputedColumns.contains)
-      else { continue }
+      else { return nil }
+      return table
+    }
+    // The notice and the wait of a partitioned table cover its partitions.
+    let oids = Set(recomputed.map { $0.oid })
+    for table in recomputed where !catalog.stored.ancestors(of: table).contains(where: { oids.contains($0.oid) }) {
       try ExpiryAnnouncer(editor).announceIfDue(in: table.oid)
     }
   }
