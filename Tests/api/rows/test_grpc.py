@@ -400,7 +400,9 @@ class Partitions(Case):
                 yield rows.Increment(fs.IncrementRequest(table=table, key=key(name), by=row(int64=10))).row
                 yield rows.Get(get(name, table)).row
             rows.Delete(fs.DeleteRequest(table=table, key=key("e")))
-            yield rows.Lookup(fs.LookupRequest(table=table, keys=[key(name) for name in "heb"], columns=["text", "k"])).SerializeToString(deterministic=True)
+            looked_up = rows.Lookup(fs.LookupRequest(table=table, keys=[key(name) for name in "heb"], columns=["text", "k"]))
+            self.assertGreaterEqual(looked_up.snapshot, rows.Get(get("d", table)).etag)
+            yield list(looked_up.results)
             pages = list(rows.Scan(fs.ScanRequest(table=table, start=key("b"), descending=True, limit=3)))
             pages += rows.Scan(fs.ScanRequest(table=table, cursor=pages[-1].cursor))
             yield [found.columns["k"].text_value for page in pages for found in page.rows]

@@ -283,7 +283,8 @@ class Rights(Case):
         self.assertEqual(contents(self.sql, "host.checked"), expected("bigint", 1))
 
     def test_the_jobs_of_a_role_and_the_records_of_a_database_are_bounded(self):
-        self.sql.execute("create role eve; create database bounded owner eve")
+        self.sql.execute("create role eve")
+        self.sql.execute("create database bounded owner eve")
         admin, eve = self.connect(dbname="bounded"), self.connect(dbname="bounded")
         eve.execute("set session authorization eve")
         eve.execute("".join(f"create table t{number} (id int primary key);" for number in range(9)))

@@ -344,7 +344,7 @@ class Concurrency(Case):
         self.create("raced", 3 * ROWS)
         self.admin.execute("""create function gate(v int) returns int immutable language plpgsql set lock_timeout = 0 as $$
             begin
-              if v = 20 then perform pg_advisory_lock(1), pg_advisory_unlock(1); end if;
+              if v = 20 then perform pg_advisory_xact_lock(1); end if;
               return v;
             end $$;
             create index on raced (gate(v))""")

@@ -27,6 +27,7 @@ SCHEMA = """
     alter table orders enable row level security;
     create policy own on orders using (tenant = 3)"""
 EVEN = "filestore (hash 0 of 2)"
+ODD = "filestore (hash 1 of 2)"
 
 
 class Tenants(unittest.TestCase):
@@ -81,7 +82,9 @@ class Tenants(unittest.TestCase):
         self.assertEqual([(tenant, table) for tenant, _, table in rows], [("1", "public.orders"), ("2", "public.orders")])
         self.assertRegex(self.fscluster("shards"), r"filestore \(hash 0 of 2\) +1 \(\d+ %, \d+/s\), 2 \(")
         listed = json.loads(self.fscluster("shards", "orders", "--json"))["busiest_tenants"]
-        self.assertEqual([(one["group"], one["tenant"]) for one in listed], [(EVEN, "1"), (EVEN, "2")])
+        # Another test may have put tenant 3 into the sample.
+        others = [(one["group"], one["tenant"]) for one in listed if (one["group"], one["tenant"]) != (ODD, "3")]
+        self.assertEqual(others, [(EVEN, "1"), (EVEN, "2")])
         self.addCleanup(self.sql[3].execute, "reset role")
         for role, count in ("reader", 2), ("member", 0), ("writer", 0), ("stranger", 0):
             self.sql[3].execute(f"set role {role}")
