@@ -33,6 +33,7 @@ class Rights(unittest.TestCase):
     def test_a_stored_function_runs_as_the_same_role_as_in_postgresql(self):
         self.compare()
 
+    @marks.full
     def test_generated_partitions_keep_the_policies_and_statement_triggers_of_their_table(self):
         for layout in (rights.Layout.DISTRIBUTED, rights.Layout.PARTITION):
             with self.subTest(layout.name):
