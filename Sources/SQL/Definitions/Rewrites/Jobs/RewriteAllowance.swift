@@ -15,10 +15,9 @@ enum RewriteAllowance {
   private static let marginDivisor: Int64 = 8
 
   /// `storage` has the names of the stored tables that the job fills. Throws 53100 if half of a node's reserve is gone.
-  init(forFilling storage: [String], _ session: SessionState) throws {
-    let node = session.node
+  init(forFilling storage: [String], _ node: NodeClient, _ notices: Notices, _ slots: any SlotCommands) throws {
     var bytes = Self.bytesMax
-    if let disk = try ClusterCapacity(node, session.notices).fullest {
+    if let disk = try ClusterCapacity(node, notices).fullest {
       guard disk.availableBytes > disk.reservedBytes / 2 else {
         throw SQLError(
           .diskFull, "the rewrite was stopped, because node \(disk.node) is running out of space",
@@ -36,21 +35,18 @@ enum RewriteAllowance {
     let reserved = Int64(clamping: retention.changeBytesMax / 2)
     for subscription in retention.subscriptions(sharingShardsWith: tables) where !subscription.isTemporary {
       bytes = min(bytes, reserved / Self.marginDivisor)
+      let backlog =
+        try subscription.isForSlot
+        ? slots.backlog(ofSubscription: subscription.name)
+        : node.backlog(of: subscription.name, after: subscription.cursor)
       // A consumer that has lost changes already cannot be helped. One that has just advanced is measured the next time.
-      guard let backlog = try Self.backlog(of: subscription, session) else { continue }
+      guard let backlog else { continue }
       guard backlog.safeBytes > reserved else {
         self = .exhausted(RewriteJob.Delay(.retention, waitingFor: Self.consumer(of: subscription)))
         return
       }
     }
     self = .bytes(Int(max(bytes, 1)))
-  }
-
-  private static func backlog(of subscription: Subscription, _ session: SessionState) throws -> BacklogSize? {
-    guard subscription.isForSlot else {
-      return try session.node.backlog(of: subscription.name, after: subscription.cursor)
-    }
-    return try session.node.engine.decoding.slots(for: session).backlog(ofSubscription: subscription.name)
   }
 
   private static func consumer(of subscription: Subscription) -> String {

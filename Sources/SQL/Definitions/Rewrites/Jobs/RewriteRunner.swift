@@ -242,7 +242,8 @@ package final class RewriteRunner {
   private func copy(_ source: TableDescriptor, for job: RewriteJob) throws -> RewriteJob? {
     if allowedBytes <= 0 {
       let storage: [String] = (sources ?? []).flatMap { $0.rewrite?.target?.storage ?? [] }
-      switch try RewriteAllowance(forFilling: storage, session) {
+      let slots = session.node.engine.decoding.slots(for: session)
+      switch try RewriteAllowance(forFilling: storage, session.node, session.notices, slots) {
       case .bytes(let count): allowedBytes = count
       case .exhausted(let delay):
         try note(delay, in: job)
