@@ -159,14 +159,24 @@ extension Simulation {
 
   private static let answeredQueries: [DiagnosticRequest.Kind] = [.tableSizes, .capacity, .surveyRewrites]
 
-  /// The sweeper and rewrites ask for the sizes of tables. A query that arrives before a crash or during a pause times out.
+  /// The sweeper and rewrites ask for the sizes of tables. As in a server, the answer has the replicas of all of the node's lanes.
+  ///
+  /// A query that arrives before a crash or during a pause times out.
   private func answerSizes(_ query: DiagnosticQuery, on machine: Machine) {
     let generation = machine.generation
     sql?.spawn(after: .zero) { [self] _ in
-      guard machine.generation == generation, !isPaused(machine), let node = machine.node else { return }
-      var json = JSONObjectWriter()
+      guard machine.generation == generation, !isPaused(machine), machine.node != nil else { return }
       // The other queries have no argument, and so get no rows.
-      json.add("rows", node.measure(DiagnosticRequest.numbers(in: query.argument).map { TableID($0) }))
+      let tables = DiagnosticRequest.numbers(in: query.argument).map { TableID($0) }
+      var rows: [[UInt8]] = []
+      for lane in lanes(of: machine) where !isPaused(lane) {
+        guard let node = lane.node, node.isOpen else { continue }
+        rows += node.measure(tables)
+        // The lane may now have to read a page for the next query.
+        if lane !== machine { scheduleTick(lane) }
+      }
+      var json = JSONObjectWriter()
+      json.add("rows", rows)
       stepNode(machine, .diagnosticAnswered(query, Reply(outcome: .result, body: json.finish())))
     }
   }
