@@ -32,6 +32,8 @@ final class SQLClients: ScriptedClient {
   private let log: TransferLog
   private(set) var isStopped = false
   private var hasSchema = false
+  /// The last error that has ended the work of a session, and its time.
+  private var lastFailure: (error: SQLError, time: Instant)?
 
   private static let clients = 4
 
@@ -94,8 +96,17 @@ final class SQLClients: ScriptedClient {
   /// Whether a session still waits for the reply to a request that it had sent by this time.
   func hasRequest(sentBy time: Instant) -> Bool { connections.contains { $0.waitingSince <= time } }
 
-  func waitForClients() {
-    wait(for: "all SQL sessions have ended", within: .seconds(90)) { coroutines.allSatisfy(\.isFinished) }
+  func waitForClients() { waitForCoroutines(until: "all SQL sessions have ended", within: .seconds(90)) }
+
+  /// Most coroutines repeat their work after an error, so a violation reports the last error since the wait began.
+  private func waitForCoroutines(until goal: String, within limit: Nanoseconds) {
+    lastFailure = nil
+    wait(for: "\(goal). \(lastFailureText)", within: limit) { coroutines.allSatisfy(\.isFinished) }
+  }
+
+  private var lastFailureText: String {
+    guard let (error, time) = lastFailure else { return "No session has failed meanwhile." }
+    return "The last error, at \(time), was \(error.state.code) \(error.message) (\(error.detail ?? "no detail"))."
   }
 
   /// Waits for the clients, and makes the final checks.
@@ -116,12 +127,10 @@ final class SQLClients: ScriptedClient {
       }
     }
     guard focus != .clientLeases else {
-      return wait(for: "all leases have expired", within: .seconds(20)) { coroutines.allSatisfy(\.isFinished) }
+      return waitForCoroutines(until: "all leases have expired", within: .seconds(20))
     }
     // The sweeper waits 60 seconds for an abandoned index build, and 95 for the pin of a standby's copy whose release was lost.
-    wait(for: "unused storage is removed and the SQL tables are read", within: .seconds(180)) {
-      coroutines.allSatisfy(\.isFinished)
-    }
+    waitForCoroutines(until: "unused storage is removed and the SQL tables are read", within: .seconds(180))
   }
 
   /// Waits until this standby has the rows that the primary had in its final check.
@@ -133,9 +142,7 @@ final class SQLClients: ScriptedClient {
         _ = connected(coroutine) { (connection) throws(SQLError) in isEqual = try workload.matchesPrimary(connection) }
       }
     }
-    wait(for: "the standby has the SQL tables of the primary", within: .seconds(60)) {
-      coroutines.allSatisfy(\.isFinished)
-    }
+    waitForCoroutines(until: "the standby has the SQL tables of the primary", within: .seconds(60))
   }
 
   private func callRowAPI() {
@@ -318,6 +325,7 @@ final class SQLClients: ScriptedClient {
 
   /// Fails the run unless faults or concurrent transactions explain the error.
   private func check(_ error: SQLError) {
+    lastFailure = (error, world.now)
     let expected = ["23503", "23505", "40001", "40003", "40P01", "53000", "53100", "55000", "55P03", "57P01", "72000"]
     // A standby rejects writes, and has no tables or functions at first.
     let linked = world.site == nil ? [] : ["25006", "42883", "42P01"]
