@@ -175,6 +175,8 @@ struct Traits {
       hasGatheringClients = seed % 109 % 2 == 0
       hasMinimalLoadThresholds = seed % 89 % 2 == 1
       splitBytes = [60_000, 60_000, 4_000, 1][Int(seed % 101 % 4)]
+      // With a limit below a page, the indexes and copies of rewritten tables get hundreds of shards, and a run can take four times as long.
+      if focus == .rewrites, seed % 7 > 0 { splitBytes = 60_000 }
       // Each row then gets a shard with pages of its own, and a node cannot recover from a full disk by itself.
       if splitBytes == 1 { pagesMax = 16_384 }
     }
