@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import time
 
 import postgres
 from client import Database, TransactionCase
@@ -73,10 +74,14 @@ class FeedCase(TransactionCase):
         self.fails("cursor-too-old", self.client.call, "GET", f"{path}?{text}&follow=false")
 
     def assert_aborted(self, feed, code="cursor-too-old"):
-        with self.assertRaises(http.client.IncompleteRead) as caught:
-            feed.response.read()
-        self.assertNotIn(b'"op"', caught.exception.partial)
-        self.assertIn(f'"code":"{code}"'.encode(), caught.exception.partial)
+        received = b""
+        # A feed that continues sends checkpoints, so its connection never times out.
+        deadline = time.monotonic() + 60
+        with self.assertRaises(http.client.IncompleteRead):
+            while time.monotonic() < deadline and (part := feed.response.read1()):
+                received += part
+        self.assertNotIn(b'"op"', received)
+        self.assertIn(f'"code":"{code}"'.encode(), received)
 
 
 class PartitionedFeeds(FeedCase):
@@ -141,7 +146,7 @@ class PartitionedFeeds(FeedCase):
             "alter table @_low set (colocation = '@')": [1, 101, 301],
             "truncate @_low": [101, 301],
             "drop table @_high": [301],
-            "alter table @ alter v type bigint": [301],
+            "alter table @ alter v type numeric": [301],
             "truncate @": []}
         for statement, keys in statements.items():
             with self.subTest(statement):
