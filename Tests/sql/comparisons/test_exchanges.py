@@ -190,6 +190,19 @@ class Distributions(Case):
                 self.admin.execute(f"drop table if exists x cascade; {definition}")
                 self.assertIn(expected, self.obstacles("fs_distribute('{x:k}', groups => 2)"))
 
+    def test_a_stored_query_with_only_is_an_obstacle(self):
+        self.admin.execute("create table x (k int); create table other (k int); create view harmless as select from x, only other")
+        self.assertEqual(self.obstacles("fs_distribute('{x:k}', groups => 2)"), "")
+        self.admin.execute("""
+            create view plain as select k from only x;
+            create materialized view kept as select k from only /* comment */ (public.x);
+            create function emptied() returns void language sql begin atomic delete from only x; end;
+            create policy unlisted on other using (not exists (select from only x where x.k = other.k))""")
+        obstacles = self.obstacles("fs_distribute('{x:k}', groups => 2)")
+        for user in "view plain", "view kept", "function emptied()", 'policy "unlisted" of table "other"':
+            self.assertIn(f'{user} names table "x" with ONLY', obstacles)
+        self.assertNotIn("harmless", obstacles)
+
 
 class Alterations(Case):
     def test_a_wider_key_widens_its_references_and_its_sequence(self):
