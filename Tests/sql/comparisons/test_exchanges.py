@@ -177,6 +177,8 @@ class Distributions(Case):
         cases = {
             "create table x (k int, id int primary key)": "fscluster rewrite public.x 'ADD PRIMARY KEY (k, id)'",
             "create table x (k int, id int unique)": "CREATE UNIQUE INDEX CONCURRENTLY ON public.x (k, id)",
+            "create table x (k int, id int, v int, unique nulls not distinct (id) include (v))": "(k, id) INCLUDE (v) NULLS NOT DISTINCT;",
+            "create table x (k int, id int unique initially deferred)": "x_id_key, ADD UNIQUE (k, id) DEFERRABLE INITIALLY DEFERRED",
             "create table x (k int, exclude (k with =))": "exclusion constraint",
             "create table x (k int check (k > 0) no inherit)": "NO INHERIT",
             "create table x (k int); create table y () inherits (x)": "has a parent or a child",

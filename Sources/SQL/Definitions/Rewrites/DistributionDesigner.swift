@@ -138,7 +138,18 @@ struct DistributionDesigner {
         ? "DROP INDEX CONCURRENTLY \(Quoting.identifier(catalog.schema(table.schema)?.name ?? "")).\(name)"
         : "ALTER TABLE \(design.sqlName(of: table)) DROP CONSTRAINT \(name)"
       let condition = index.predicate == nil ? "" : " WHERE …"
-      remedy = "CREATE UNIQUE INDEX CONCURRENTLY ON \(design.sqlName(of: table)) (\(wider))\(condition); \(drop)"
+      let included = index.included.map { Quoting.identifier(table.column($0).name) }.joined(separator: ", ")
+      let columns = included.isEmpty ? "(\(wider))" : "(\(wider)) INCLUDE (\(included))"
+      let nulls = index.nullsAreDistinct ? "" : " NULLS NOT DISTINCT"
+      let target = design.sqlName(of: table)
+      if let rule = index.conflicts, rule.isDeferrable {
+        // Only a constraint can be deferred.
+        let timing = rule.isInitiallyDeferred ? "DEFERRABLE INITIALLY DEFERRED" : "DEFERRABLE"
+        let kind = index.isDeclaredPrimary ? "PRIMARY KEY" : "UNIQUE"
+        remedy = "\(drop), ADD \(kind)\(nulls) \(columns) \(timing)"
+      } else {
+        remedy = "CREATE UNIQUE INDEX CONCURRENTLY ON \(target) \(columns)\(nulls)\(condition); \(drop)"
+      }
     }
     var consequence =
       "With the wider key, (\(old)) is no longer unique by itself, and ON CONFLICT (\(old)) must become ON CONFLICT (\(wider))."
