@@ -338,6 +338,10 @@ class Commands(Case):
         plan = json.loads(self.fscluster("distribute", table, "--by", "tenant", "--dry-run", "--json"))
         self.assertEqual((plan["tables"], plan["obstacles"]), ([f"public.{table}"], []))
 
+    def test_a_failure_is_printed_in_sentences(self):
+        self.sql.execute("create table narrow (id int primary key, note text); insert into narrow values (1, 'abc')")
+        self.assertIn("varying(2). The existing row (id)=(1)", self.fscluster("rewrite", "narrow", "ALTER note TYPE varchar(2)", status=1))
+
     def test_jobs_lists_pauses_resumes_and_cancels(self):
         create(self.sql, "listed")
 

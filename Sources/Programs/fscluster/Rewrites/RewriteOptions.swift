@@ -18,10 +18,12 @@ struct RewriteWaitOptions: ParsableArguments {
     let job = try noWait ? cluster.rewrite(id) : cluster.wait(for: id)
     Console.out(json ? Console.json(job) : job.line)
     guard let code = job.errorCode else { return }
+    // The server's message has no period, unlike its detail and its hint.
+    let sentences = job.errorLines.map { $0.hasSuffix(".") ? $0 : $0 + "." }
     throw .failed(
       job.state == "failed"
         ? "job \(id) has failed (SQLSTATE \(code))" : "job \(id) did not complete (SQLSTATE \(code))",
-      next: job.errorLines.joined(separator: " "))
+      next: sentences.joined(separator: " "))
   }
 }
 
