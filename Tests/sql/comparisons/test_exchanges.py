@@ -177,6 +177,8 @@ class Distributions(Case):
         cases = {
             "create table x (k int, id int primary key)": "fscluster rewrite public.x 'ADD PRIMARY KEY (k, id)'",
             "create table x (k int, id int unique)": "CREATE UNIQUE INDEX CONCURRENTLY ON public.x (k, id)",
+            "create table x (k int, id int, v int, unique nulls not distinct (id) include (v))": "(k, id) INCLUDE (v) NULLS NOT DISTINCT;",
+            "create table x (k int, id int unique initially deferred)": "x_id_key, ADD UNIQUE (k, id) DEFERRABLE INITIALLY DEFERRED",
             "create table x (k int, exclude (k with =))": "exclusion constraint",
             "create table x (k int check (k > 0) no inherit)": "NO INHERIT",
             "create table x (k int); create table y () inherits (x)": "has a parent or a child",
@@ -189,6 +191,19 @@ class Distributions(Case):
             with self.subTest(definition):
                 self.admin.execute(f"drop table if exists x cascade; {definition}")
                 self.assertIn(expected, self.obstacles("fs_distribute('{x:k}', groups => 2)"))
+
+    def test_a_stored_query_with_only_is_an_obstacle(self):
+        self.admin.execute("create table x (k int); create table other (k int); create view harmless as select from x, only other")
+        self.assertEqual(self.obstacles("fs_distribute('{x:k}', groups => 2)"), "")
+        self.admin.execute("""
+            create view plain as select k from only x;
+            create materialized view kept as select k from only /* comment */ (public.x);
+            create function emptied() returns void language sql begin atomic delete from only x; end;
+            create policy unlisted on other using (not exists (select from only x where x.k = other.k))""")
+        obstacles = self.obstacles("fs_distribute('{x:k}', groups => 2)")
+        for user in "view plain", "view kept", "function emptied()", 'policy "unlisted" of table "other"':
+            self.assertIn(f'{user} names table "x" with ONLY', obstacles)
+        self.assertNotIn("harmless", obstacles)
 
 
 class Alterations(Case):

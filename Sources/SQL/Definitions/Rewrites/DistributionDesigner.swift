@@ -37,6 +37,7 @@ struct DistributionDesigner {
       return
     }
     try checkParts(of: table, becomingPartitionedBy: key, column)
+    try rejectUsesWithOnly(of: table)
     warnAboutPlacement(of: table, by: column)
     design.addStep(
       "Distribute \(design.sqlName(of: table)) by the hash of \(Quoting.identifier(name)) over \(groups) groups.")
@@ -93,6 +94,35 @@ struct DistributionDesigner {
     }
   }
 
+  /// `ONLY` finds no rows in a partitioned table, so a stored query that has it would silently change its result.
+  private func rejectUsesWithOnly(of table: TableDescriptor) throws {
+    func check(_ text: String, _ references: [ViewDescriptor.Reference], of user: @autoclosure () -> String) throws {
+      let uses = references.filter { $0.oid == table.oid }
+      guard !uses.isEmpty else { return }
+      try editor.statement.checkInterrupt()
+      let tokens = Tokens(Array(text.utf8))
+      guard uses.contains(where: { tokens.hasOnly(beforeNameAt: $0.location) }) else { return }
+      design.reject(
+        table, "\(user()) names table \"\(table.name)\" with ONLY, and would find no rows",
+        advice: "Define it without ONLY.")
+    }
+    for view in catalog.views(using: table.oid) {
+      try check(view.text, view.references, of: editor.names.describe(object: view.oid))
+    }
+    for user in catalog.objects(using: table.oid) {
+      guard let routine = catalog.routine(user) else { continue }
+      try check(routine.source, routine.references, of: editor.names.describe(object: user))
+    }
+    for secured in catalog.stored.securedTables {
+      for policy in secured.rowSecurity.policies {
+        for condition in policy.conditions {
+          let inSubqueries = Array(condition.references.dropFirst())
+          try check(condition.text, inSubqueries, of: "policy \"\(policy.name)\" of table \"\(secured.name)\"")
+        }
+      }
+    }
+  }
+
   /// Each partition enforces a key only among its own rows.
   private func reject(_ index: IndexDescriptor, of table: TableDescriptor, lacking column: ColumnDescriptor) {
     let old = index.columns.map { $0.id == 0 ? "…" : Quoting.identifier(table.column($0.id).name) }.joined(
@@ -108,7 +138,18 @@ struct DistributionDesigner {
         ? "DROP INDEX CONCURRENTLY \(Quoting.identifier(catalog.schema(table.schema)?.name ?? "")).\(name)"
         : "ALTER TABLE \(design.sqlName(of: table)) DROP CONSTRAINT \(name)"
       let condition = index.predicate == nil ? "" : " WHERE …"
-      remedy = "CREATE UNIQUE INDEX CONCURRENTLY ON \(design.sqlName(of: table)) (\(wider))\(condition); \(drop)"
+      let included = index.included.map { Quoting.identifier(table.column($0).name) }.joined(separator: ", ")
+      let columns = included.isEmpty ? "(\(wider))" : "(\(wider)) INCLUDE (\(included))"
+      let nulls = index.nullsAreDistinct ? "" : " NULLS NOT DISTINCT"
+      let target = design.sqlName(of: table)
+      if let rule = index.conflicts, rule.isDeferrable {
+        // Only a constraint can be deferred.
+        let timing = rule.isInitiallyDeferred ? "DEFERRABLE INITIALLY DEFERRED" : "DEFERRABLE"
+        let kind = index.isDeclaredPrimary ? "PRIMARY KEY" : "UNIQUE"
+        remedy = "\(drop), ADD \(kind)\(nulls) \(columns) \(timing)"
+      } else {
+        remedy = "CREATE UNIQUE INDEX CONCURRENTLY ON \(target) \(columns)\(nulls)\(condition); \(drop)"
+      }
     }
     var consequence =
       "With the wider key, (\(old)) is no longer unique by itself, and ON CONFLICT (\(old)) must become ON CONFLICT (\(wider))."
