@@ -8,6 +8,8 @@ import time
 from .site import log, require, require_equal
 
 PHASES = ("start", "copy", "compare", "exchange")
+# The columns of fs_rewrites that change only if a job advances.
+PROGRESS = ("phase", "rows_copied", "rows_compared")
 # Every job of the scenario has more rows than this.
 ROWS_BEFORE_PAUSE = 500
 
@@ -51,12 +53,14 @@ class DisturbedJobs:
     def _submit(self, request, phase):
         """Returns a job that is held in the middle of its copy, or before another phase."""
         hold = f"pause_after_rows => {ROWS_BEFORE_PAUSE}" if phase == "copy" else f"pause_before => '{phase}'"
-        job = self._site.value(f"call {request.procedure}({request.arguments}, {hold})")
+        job = self._site.value(f"call {request.procedure}({request.arguments}, wait => false, {hold})")
+        self._wait(job, pause_reason="request")
         status = self._status(job)
         require((status["state"], status["phase"]) == ("paused", phase), f"the job is not held in the phase {phase}: {status}")
         return job
 
     def _wait(self, job, **wanted):
+        """Fails if the job ends otherwise, or stops making progress."""
         def require_no_failure():
             self._application.require_no_errors()
             status = self._status(job)
@@ -64,9 +68,13 @@ class DisturbedJobs:
 
         def check():
             status = self._status(job)
-            require(wanted.items() <= status.items(), status)
+            require(wanted.items() <= status.items(), {name: status[name] for name in ("state", "waiting_for", *PROGRESS)})
 
-        self._site.eventually(f"the job has {wanted}", check, require_no_failure)
+        def progress():
+            status = self._status(job)
+            return [status[name] for name in PROGRESS]
+
+        self._site.eventually(f"the job has {wanted}", check, require_no_failure, progress)
 
     def _cancel(self, request, phase):
         log(f"{request.procedure} is cancelled in the phase {phase}")

@@ -72,8 +72,12 @@ class Site:
         require(done.returncode == 0, f"fscluster {' '.join(arguments)} exited with {done.returncode}:\n{done.stdout}{done.stderr}")
         return done.stdout
 
-    def eventually(self, what, check, has_failed=lambda: None):
-        """Repeats `check` until it raises no `Failure`, and returns its result. `has_failed` may raise one to end the wait early."""
+    def eventually(self, what, check, has_failed=lambda: None, progress=lambda: None):
+        """Repeats `check` until it raises no `Failure`, and returns its result. `has_failed` may raise one to end the wait early.
+
+        The time limit starts again whenever `progress` returns another value.
+        """
+        reached = progress()
         deadline = time.monotonic() + WAIT_SECONDS
         next_report = time.monotonic() + REPORT_SECONDS
         while True:
@@ -82,6 +86,9 @@ class Site:
             try:
                 return check()
             except Failure as failure:
+                if (latest := progress()) != reached:
+                    reached = latest
+                    deadline = time.monotonic() + WAIT_SECONDS
                 require(time.monotonic() < deadline, f"timed out waiting until {what}: {failure}")
                 if time.monotonic() > next_report:
                     next_report += REPORT_SECONDS
