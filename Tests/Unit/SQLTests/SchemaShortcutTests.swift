@@ -86,6 +86,16 @@ import Testing
     #expect((node.now > start) == waits)
   }
 
+  @Test(arguments: [(false, [100, 100, 100, 100, 100, 100]), (true, [200, 400, 800, 800, 600, 450])])
+  func locksGrowOnlyWhileRoundTripsDominate(growsLocks: Bool, expected: [Int]) {
+    var pace = BackfillPace(loadSizes: 200...800, onlyLocks: true, growsLocks: growsLocks)
+    let durations: [UInt64] = [80, 90, 110, 150, 160, 200]
+    for (milliseconds, rows) in zip(durations, expected) {
+      pace.noteSuccess(after: .milliseconds(milliseconds))
+      #expect(pace.next == .lock(rows: rows))
+    }
+  }
+
   @Test func aBuildLocksEverMoreRowsWhileItsLoadsFail() {
     var pace = BackfillPace(loadSizes: 200...800, onlyLocks: false)
     for _ in 0..<3 { pace.noteSuccess(after: .zero) }

@@ -12,18 +12,24 @@ package struct BackfillPace: Sendable {
 
   private let loadSizes: ClosedRange<Int>
   private var loadedRows: Int
-  private var lockedRows = lockedRowsMax
+  private let lockedRowsMax: Int
+  private var lockedRows = usualLockedRows
+  /// The least time that a step with locks has taken. It estimates the part that does not depend on the number of rows.
+  private var quickestLock: Nanoseconds?
   /// The rows that have to be locked before the next load, and after the next failure of the smallest one.
   private var rowsUntilLoad: Int
   private var penalty: Int
 
   /// The locks and entries fit in one command, so that the step can commit in one phase. Writers wait while it is applied.
-  private static let lockedRowsMax = 100
+  private static let usualLockedRows = 100
+  private static let grownLockedRowsMax = 800
   private static let penaltyMax = 16 << 10
   /// A load that takes longer shrinks, because a writer of one of its entries waits for it.
   private static let loadTime = Nanoseconds.milliseconds(100)
 
-  package init(loadSizes: ClosedRange<Int>, onlyLocks: Bool) {
+  /// With `growsLocks`, a step locks more than the usual number of rows while that less than doubles its time.
+  package init(loadSizes: ClosedRange<Int>, onlyLocks: Bool, growsLocks: Bool = false) {
+    lockedRowsMax = growsLocks ? Self.grownLockedRowsMax : Self.usualLockedRows
     self.loadSizes = loadSizes
     loadedRows = loadSizes.lowerBound
     rowsUntilLoad = onlyLocks ? .max : 0
@@ -36,7 +42,10 @@ package struct BackfillPace: Sendable {
     switch next {
     case .lock(let rows):
       rowsUntilLoad -= rows
-      lockedRows = min(2 * rows, Self.lockedRowsMax)
+      let quickest = min(quickestLock ?? duration, duration)
+      let limit = duration < quickest + quickest ? lockedRowsMax : max(rows * 3 / 4, Self.usualLockedRows)
+      quickestLock = quickest
+      lockedRows = min(2 * rows, limit)
     case .load(let rows):
       loadedRows =
         duration < Self.loadTime ? min(2 * rows, loadSizes.upperBound) : max(rows * 3 / 4, loadSizes.lowerBound)

@@ -218,14 +218,14 @@ struct BackfillLocks {
   private let session: SessionState
 
   /// Deadlock detection ignores such a short wait, and so never aborts the writer because of it.
-  private static let briefTimeout = "20ms"
+  static let briefMilliseconds: UInt16 = 20
 
   init(_ session: SessionState) { self.session = session }
 
   /// Runs `body`, which gets 55P03 if it has to wait for a writer more than briefly. After an error, the transaction must be rolled back.
   func waitingBriefly<Result>(_ body: () throws -> Result) throws -> Result {
     let timeout = try session.show("lock_timeout").value
-    try session.set("lock_timeout", to: Self.briefTimeout, isLocal: true)
+    try session.set("lock_timeout", to: "\(Self.briefMilliseconds)ms", isLocal: true)
     let result = try body()
     try session.set("lock_timeout", to: timeout, isLocal: true)
     return result
@@ -244,9 +244,10 @@ extension BackfillPace {
   /// Creates the pace for the rows of a table. A load commits in two phases, which does not pay for a small table.
   ///
   /// - Parameter hasInvertedIndex: Whether a row has many entries.
-  init(for layout: TableLayout, hasInvertedIndex: Bool, _ session: SessionState) throws {
+  /// - Parameter growsLocks: See the other initializer.
+  init(for layout: TableLayout, hasInvertedIndex: Bool, growsLocks: Bool = false, _ session: SessionState) throws {
     let least = min(session.statement.loadSettings.rowsMin, LoadSettings().rowsMin)
     let page = try session.transaction.storage.execute([.scan(layout.wholeRange, limit: 3 * least, .never)])[0].page
-    self.init(loadSizes: least...(hasInvertedIndex ? 4 : 32) * least, onlyLocks: page.rest == nil)
+    self.init(loadSizes: least...(hasInvertedIndex ? 4 : 32) * least, onlyLocks: page.rest == nil, growsLocks: growsLocks)
   }
 }

@@ -53,7 +53,7 @@ package struct RewriteCopier {
   package func initialPace(of source: OID) throws -> BackfillPace {
     let table = try table(source)
     let hasInvertedIndex = table.destinationIndexes.contains { $0.method.isInverted }
-    return try BackfillPace(for: transaction.layout(of: table), hasInvertedIndex: hasInvertedIndex, session)
+    return try BackfillPace(for: transaction.layout(of: table), hasInvertedIndex: hasInvertedIndex, growsLocks: !hasInvertedIndex, session)
   }
 
   /// Copies the next rows. Nil stands for the start of the source. An error about a row's values names the row.
@@ -73,7 +73,15 @@ package struct RewriteCopier {
     case .lock(let count):
       page = try read(layout, from: start, rowsMax: count, .never)
       let rows = try lock(page.rows)
-      try locks.waitingBriefly { try asOwner(of: table) { try copier.copy(locked: rows) } }
+      func copyRows() throws {
+        try asOwner(of: table) { try copier.copy(locked: rows, waitMilliseconds: BackfillLocks.briefMilliseconds) }
+      }
+      // `lock_timeout` includes the time of a request, and so also fails steps that meet no other transaction.
+      if table.destinationIndexes.contains(where: { $0.conflicts != nil }) {
+        try locks.waitingBriefly(copyRows)
+      } else {
+        try copyRows()
+      }
     }
     return Step(rows: page.rows.count, bytes: page.bytes, next: page.rest.map { Position($0, inPart: 0) })
   }

@@ -134,6 +134,19 @@ package final class WriteSet {
     return true
   }
 
+  /// Like `lock` with `areDerived`, but throws 55P03 after this time in a row's queue. Deadlock detection ignores such a wait.
+  package func lockDerived(_ keys: [[UInt8]], timeoutMilliseconds: UInt16) throws {
+    let wanted = keys.filter { key in position(of: key).flatMap { entries[$0].mode }?.covers(.noKeyUpdate) != true }
+    guard !wanted.isEmpty else { return }
+    let storage = storage
+    if entries.isEmpty { writeCountAtLock = storage.writeCount }
+    var request = SessionLock(.noKeyUpdate, ignoresSnapshot: true)
+    request.timeoutMilliseconds = timeoutMilliseconds
+    try storage.lock(wanted, request, prefetching: { Prefetch() }) { index, row in
+      try note(wanted[index], row, .noKeyUpdate, at: position(of: wanted[index]))
+    }
+  }
+
   /// Whether no key has been locked since the last flush.
   package var isEmpty: Bool { entries.isEmpty }
 

@@ -47,10 +47,12 @@ package struct MirrorCopier {
   }
 
   /// Copies the latest versions of rows that the transaction has locked. An error about a row's values names that row.
-  package func copy(locked rows: [KeyedRow]) throws {
+  ///
+  /// Throws 55P03 after waiting this long for a row or an entry. Only `lock_timeout` limits the waits of a check for conflicts.
+  package func copy(locked rows: [KeyedRow], waitMilliseconds: UInt16) throws {
     var current: Int?
     do {
-      let unchecked = try TableMirror(converter, context).copy(rows) { current = $0 }
+      let unchecked = try TableMirror(converter, waitMilliseconds: waitMilliseconds, context).copy(rows) { current = $0 }
       try context.flushWrites()
       try checkConflicts(of: unchecked)
     } catch var error as SQLError where error.concernsRow {

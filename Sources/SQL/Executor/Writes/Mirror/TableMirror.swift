@@ -66,9 +66,12 @@ final class TableMirror {
 
   private let converter: RowConverter
   private let context: ExecutionContext
+  /// The longest wait for another transaction's lock on a row or an entry, after which 55P03 is thrown. Nil for a writer.
+  private let waitMilliseconds: UInt16?
 
-  init(_ converter: RowConverter, _ context: ExecutionContext) {
+  init(_ converter: RowConverter, waitMilliseconds: UInt16? = nil, _ context: ExecutionContext) {
     self.converter = converter
+    self.waitMilliseconds = waitMilliseconds
     self.context = context
   }
 
@@ -104,7 +107,7 @@ final class TableMirror {
     progress(nil)
 
     let places: [MirrorPlace] = placed.compactMap { $0.old?.place } + placed.compactMap { $0.new?.place }
-    try writes.lock(places.map { $0.key } + places.compactMap { $0.origin?.key }, areDerived: true)
+    try lock(places.map { $0.key } + places.compactMap { $0.origin?.key })
 
     var work = IndexWork()
     for (position, change) in placed.enumerated() {
@@ -119,13 +122,18 @@ final class TableMirror {
     }
     progress(nil)
 
-    try writes.lock(work.entries.map { $0.entry.key }, areDerived: true)
+    try lock(work.entries.map { $0.entry.key })
     for write in work.entries {
       progress(write.change)
       try perform(write)
     }
     progress(nil)
     return work.unchecked
+  }
+
+  private func lock(_ keys: [[UInt8]]) throws {
+    guard let waitMilliseconds else { return try context.writes.lock(keys, areDerived: true) }
+    try context.writes.lockDerived(keys, timeoutMilliseconds: waitMilliseconds)
   }
 
   // MARK: - Rows
