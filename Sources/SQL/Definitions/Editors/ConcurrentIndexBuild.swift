@@ -248,6 +248,7 @@ extension BackfillPace {
   init(for layout: TableLayout, hasInvertedIndex: Bool, growsLocks: Bool = false, _ session: SessionState) throws {
     let least = min(session.statement.loadSettings.rowsMin, LoadSettings().rowsMin)
     let page = try session.transaction.storage.execute([.scan(layout.wholeRange, limit: 3 * least, .never)])[0].page
-    self.init(loadSizes: least...(hasInvertedIndex ? 4 : 32) * least, onlyLocks: page.rest == nil, growsLocks: growsLocks)
+    self.init(
+      loadSizes: least...(hasInvertedIndex ? 4 : 32) * least, onlyLocks: page.rest == nil, growsLocks: growsLocks)
   }
 }

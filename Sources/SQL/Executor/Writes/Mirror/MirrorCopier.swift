@@ -52,7 +52,9 @@ package struct MirrorCopier {
   package func copy(locked rows: [KeyedRow], waitMilliseconds: UInt16) throws {
     var current: Int?
     do {
-      let unchecked = try TableMirror(converter, waitMilliseconds: waitMilliseconds, context).copy(rows) { current = $0 }
+      let unchecked = try TableMirror(converter, waitMilliseconds: waitMilliseconds, context).copy(rows) {
+        current = $0
+      }
       try context.flushWrites()
       try checkConflicts(of: unchecked)
     } catch var error as SQLError where error.concernsRow {
