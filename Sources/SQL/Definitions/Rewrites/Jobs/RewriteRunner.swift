@@ -62,6 +62,9 @@ package final class RewriteRunner {
   private static let stepTimeout = Nanoseconds.seconds(120)
   private static let retryPauseMin = Nanoseconds.milliseconds(10)
   private static let retryPauseMax = Nanoseconds.milliseconds(500)
+  /// A job rests between its steps while this node's clients change more rows of its tables than this.
+  private static let busyRowsPerSecond = 200.0
+  private static let restMax = Nanoseconds.milliseconds(250)
   /// The rows of the first step, from which the job learns their size.
   private static let firstRowsMax: Int64 = 16
   private static let comparedRowsMax: Int64 = 8_192
@@ -110,6 +113,9 @@ package final class RewriteRunner {
     var job = first
     while job.ending == nil {
       guard now < deadline else { return outcome.hasMore = true }
+      let start = now
+      let tables: [TableDescriptor] = job.phase == .copy || job.phase == .compare ? sources ?? [] : []
+      let changedRows = changedRowCount(in: tables)
       do {
         guard let next = try timed({ try step(job) }) else { return }
         job = next
@@ -126,7 +132,22 @@ package final class RewriteRunner {
         if latest.phase != job.phase { sources = nil }
         job = latest
       }
+      try rest(after: now - start, changedRows: changedRowCount(in: tables) &- changedRows)
     }
+  }
+
+  /// The rows that this node's sessions have inserted, updated or deleted. The job's own writes do not count.
+  private func changedRowCount(in tables: [TableDescriptor]) -> Int {
+    tables.reduce(0) { (sum: Int, table: TableDescriptor) -> Int in
+      sum &+ session.node.engine.monitor.usage.counters(of: table.oid, in: ticket.database.oid).changedRowCount
+    }
+  }
+
+  /// Leaves three fifths of the time to busy clients. The job's work slows them much more than their own mirrored writes do.
+  private func rest(after work: Nanoseconds, changedRows: Int) throws {
+    let seconds = Double(work.rawValue) / 1e9
+    guard Double(changedRows) > Self.busyRowsPerSecond * seconds else { return }
+    try session.timer.sleep(min(Nanoseconds(work.rawValue * 3 / 2), Self.restMax))
   }
 
   /// Returns the new record, or nil if the job is paused.
