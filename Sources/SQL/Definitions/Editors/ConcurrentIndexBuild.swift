@@ -20,12 +20,18 @@ import FSTables
 ///   a writer has committed first. A later writer locks the entries that it changes, and so waits for them.
 /// - The other way locks the rows for share, and reads their latest versions. It is much slower, but only its errors are final.
 ///
+/// The index of a distributed table has a copy in each partition. They are added, made valid and removed together, and filled one
+/// after the other. Only the table's index has a record of the progress.
+///
 /// A build that fails removes its index. If it cannot, `StorageSweeper` does.
 struct ConcurrentIndexBuild {
   private let session: SessionState
   private let database: DatabaseDescriptor
 
   private typealias Position = (storage: String, rest: KeyRange?)
+
+  /// An index, and the table or partition that has it.
+  private typealias Part = (index: OID, table: OID)
 
   private static let removed = SQLError(.objectNotInPrerequisiteState, "the index was dropped while it was being built")
 
@@ -109,10 +115,20 @@ struct ConcurrentIndexBuild {
 
   private func complete(_ oid: OID, of table: OID, replacing original: OID?) throws {
     do {
-      try backfill(
-        oid, IndexBuildProgress(table: table, processID: session.identity.processID, isRebuild: original != nil))
+      var progress = IndexBuildProgress(table: table, processID: session.identity.processID, isRebuild: original != nil)
+      let filled: [Part] = try change { editor in
+        let found = parts(of: oid, in: editor.transaction.catalog)
+        guard !found.isEmpty else { throw Self.removed }
+        return found
+      }
+      for part in filled { progress = try backfill(part, of: oid, progress) }
       try change(removesStorage: original != nil) { editor in
-        try editor.updateTable(table) { try publish(oid, in: &$0, replacing: original, editor) }
+        let current = try lockParts(of: oid, editor)
+        guard Set(current.map { $0.index }) == Set(filled.map { $0.index }) else { throw Self.removed }
+        // An index must not be valid before its copies.
+        for part in current.reversed() {
+          try editor.updateTable(part.table) { try publish(part.index, in: &$0, replacing: original, editor) }
+        }
         try report(nil, oid)
       }
     } catch {
@@ -126,6 +142,27 @@ struct ConcurrentIndexBuild {
     }
   }
 
+  /// Returns an index and its copies in partitions, from the top down. The result is empty if the index has been dropped.
+  private func parts(of oid: OID, in catalog: CatalogSnapshot) -> [Part] {
+    guard case .index(_, let table)? = catalog.relation(oid) else { return [] }
+    var found: [Part] = [(oid, table.oid)]
+    guard table.isPartitioned else { return found }
+    var family: Set<OID?> = [oid]
+    for partition in catalog.stored.tables(below: table) {
+      guard let copy = partition.indexes.first(where: { family.contains($0.inheritedFrom) }) else { continue }
+      family.insert(copy.oid)
+      found.append((copy.oid, partition.oid))
+    }
+    return found
+  }
+
+  private func lockParts(of oid: OID, _ editor: SchemaEditor) throws -> [Part] {
+    guard case .index(_, let table)? = editor.names.catalog.relation(oid) else { return [] }
+    _ = try editor.lockTable(table.oid)
+    try editor.hierarchy.lockPartitions(below: table.oid)
+    return parts(of: oid, in: editor.names.catalog)
+  }
+
   private func publish(_ oid: OID, in table: inout TableDescriptor, replacing original: OID?, _ editor: SchemaEditor)
     throws
   {
@@ -137,17 +174,18 @@ struct ConcurrentIndexBuild {
     try editor.releaseStorage(exchange(&table.indexes[place].storage, with: copy.storage))
   }
 
-  private func backfill(_ oid: OID, _ initial: IndexBuildProgress) throws {
+  /// Fills one part of the index `oid`, and returns the progress of the whole build.
+  private func backfill(_ part: Part, of oid: OID, _ initial: IndexBuildProgress) throws -> IndexBuildProgress {
     var progress = initial
     var position: Position?
-    var pace = try change { _ in try initialPace(for: oid) }
+    var pace = try change { _ in try initialPace(for: part.index) }
     while position.map({ $0.rest != nil }) ?? true {
       let start = session.node.host.now
       var isRepeated = false
       do {
         (position, progress) = try change { _ in
           if exchange(&isRepeated, with: true), case .load = pace.next { pace.noteFailure() }
-          return try run(pace.next, of: oid, from: position, progress)
+          return try run(pace.next, for: part, of: oid, from: position, progress)
         }
         pace.noteSuccess(after: session.node.host.now - start)
       } catch let error as SQLError {
@@ -156,6 +194,7 @@ struct ConcurrentIndexBuild {
         pace.noteFailure()
       }
     }
+    return progress
   }
 
   private func initialPace(for oid: OID) throws -> BackfillPace {
@@ -165,12 +204,14 @@ struct ConcurrentIndexBuild {
   }
 
   /// Writes the entries of the next rows. If the table was rewritten in the meantime, the build starts again.
-  private func run(_ step: BackfillPace.Step, of oid: OID, from position: Position?, _ earlier: IndexBuildProgress)
+  private func run(
+    _ step: BackfillPace.Step, for part: Part, of oid: OID, from position: Position?, _ earlier: IndexBuildProgress
+  )
     throws -> (Position, IndexBuildProgress)
   {
     let transaction = session.transaction
-    try transaction.lockDescriptors([earlier.table])
-    guard case .index(let index, let table)? = transaction.catalog.relation(oid) else { throw Self.removed }
+    try transaction.lockDescriptors([part.table])
+    guard case .index(let index, let table)? = transaction.catalog.relation(part.index) else { throw Self.removed }
     let layout = try transaction.layout(of: table)
     let range = position.flatMap { $0.storage == table.storage ? $0.rest : nil } ?? layout.wholeRange
     let done: (rows: Int, rest: KeyRange?)
@@ -204,10 +245,13 @@ struct ConcurrentIndexBuild {
     try change { editor in
       try editor.lock([.build(oid)], SessionLock(.update, waits: waits))
       try report(nil, oid)
-      guard case .index(_, let table)? = editor.names.catalog.relation(oid) else { return }
-      try editor.updateTable(table.oid) { table in
-        guard let position = table.indexes.firstIndex(where: { $0.oid == oid && !$0.isValid }) else { return }
-        try editor.releaseStorage(table.indexes.remove(at: position).storage)
+      let parts = try lockParts(of: oid, editor)
+      guard case .index(let index, _)? = editor.names.catalog.relation(oid), !index.isValid else { return }
+      for part in parts.reversed() {
+        try editor.updateTable(part.table) { table in
+          guard let position = table.indexes.firstIndex(where: { $0.oid == part.index }) else { return }
+          try editor.releaseStorage(table.indexes.remove(at: position).storage)
+        }
       }
     }
   }

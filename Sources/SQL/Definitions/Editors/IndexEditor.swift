@@ -30,6 +30,11 @@ struct IndexEditor {
     }
     var index = try define(syntax, on: table, label: "idx")
     index.isValid = fills
+    if !fills, editor.names.catalog.stored.hasOnlyGeneratedPartitions(table) {
+      try editor.hierarchy.lockPartitions(below: table.oid)
+      try addUnfilled(index, toAndBelow: table.oid)
+      return (index.oid, table.oid)
+    }
     guard fills || !table.isPartitioned else {
       throw SQLError(
         .featureNotSupported, "cannot create index on partitioned table \"\(table.name)\" concurrently",
@@ -40,6 +45,23 @@ struct IndexEditor {
       try editor.save(.table(table))
     }
     return (index.oid, table.oid)
+  }
+
+  /// Adds an invalid index to a table, and an attached copy of it to each partition on all levels.
+  private func addUnfilled(_ index: IndexDescriptor, toAndBelow oid: OID) throws {
+    try editor.updateTable(oid) { table in
+      try add(index, to: &table, fills: false)
+      if table.isPartitioned { try PartitionRequirements.checkConstraints(of: table) }
+    }
+    let parent = try editor.lockTable(oid)
+    guard parent.isPartitioned, let original = parent.indexes.first(where: { $0.oid == index.oid }) else { return }
+    for child in editor.names.catalog.stored.partitions(of: oid).map({ $0.oid }) {
+      let partition = try editor.lockTable(child)
+      var copy = try DefinitionCopier(fromParent: parent, to: partition, editor).copy(original, for: partition)
+      copy.inheritedFrom = original.oid
+      copy.isValid = false
+      try addUnfilled(copy, toAndBelow: child)
+    }
   }
 
   /// Returns an index without storage. The label is the last part of a generated name.

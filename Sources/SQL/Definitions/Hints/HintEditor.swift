@@ -77,6 +77,14 @@ struct HintEditor {
   /// Like `store(_:of:)`, for one table of a hierarchy.
   func store(_ change: Syntax.HintChange, ofTable oid: OID) throws {
     if case .parameters(let list) = change, list.hints.isEmpty { return }
+    let catalog = editor.names.catalog.stored
+    // PostgreSQL would not load the parameters of a partitioned table, so the leaves of a distributed one keep them.
+    if case .parameters = change, let table = catalog.table(oid), catalog.hasOnlyGeneratedPartitions(table) {
+      for leaf in try editor.hierarchy.lockPartitions(below: oid) where !leaf.isPartitioned {
+        try editor.updateTable(leaf.oid) { try apply(change, to: &$0) }
+      }
+      return
+    }
     try editor.updateTable(oid) { try apply(change, to: &$0) }
   }
 

@@ -85,9 +85,14 @@ enum PartitionRequirements {
     case .addConstraint(let constraint) where table.isPartitioned:
       guard case .foreignKey = constraint.kind, isOnly || !constraint.checksExistingRows else { return }
       throw SQLError(
-        .wrongObjectType, "cannot use ONLY or NOT VALID for a foreign key of partitioned table \"\(table.name)\"")
+        .wrongObjectType, "cannot use ONLY or NOT VALID for a foreign key of partitioned table \"\(table.name)\"",
+        hint: catalog.isDistributed(table)
+          ? "The table is distributed. Omit ONLY and NOT VALID. Writers then wait until the rows are checked." : nil)
     case .addIndexConstraint where table.isPartitioned:
-      throw SQLError.unsupported("ADD CONSTRAINT … USING INDEX on a partitioned table")
+      throw SQLError.unsupported(
+        "ADD CONSTRAINT … USING INDEX on a partitioned table",
+        hint: catalog.isDistributed(table)
+          ? "The table is distributed. Keep the unique index, which enforces the same rule, or omit USING INDEX." : nil)
     case .alterColumn(let name, .setNotNull(false)):
       guard let parent = table.partitionOf.flatMap({ catalog.table($0.parent) }), parent.isNotNull(name) else { return }
       throw SQLError.inherited("drop NOT NULL of column \"\(name)\"", of: table)
