@@ -1,6 +1,8 @@
 """A table stays the same table when it is distributed: its names, rights, expiry, leases, idempotency keys, copies and past."""
 
 import itertools
+import json
+import tempfile
 import unittest
 import uuid
 
@@ -233,6 +235,25 @@ class RowAPI(Case):
             for client, request, first in sent:
                 self.assertEqual(send(client.via(2), *request), first, (change, request))
             self.assertEqual(rows(self.sql, "select * from t order by k"), before)
+
+    def test_the_command_keeps_publications_expiry_leases_and_exports(self):
+        self.sql.execute("""
+            drop table t; create table t (k int primary key, v int, until timestamptz) with (expiry_column = 'until');
+            insert into t select n, n from generate_series(1, 4) n; create publication one for table t; create publication every for all tables""")
+        self.addCleanup(self.sql.execute, "drop publication one, every")
+        lease = self.table.call("POST", "/v1/leases", {"ttl": "1h"}).json["id"]
+        self.table.using({"fs-lease": lease}).put(5, 5)
+        self.cluster.run_fscluster("distribute", "t:k", "--groups", "2")
+        self.assertEqual(len(leaves(self.sql)), 2)
+        self.assertEqual(rows(self.sql, "select pubname::text, tablename::text from pg_publication_tables order by 1"), [("every", "t"), ("one", "t")])
+        self.table.put(6, 6)
+        self.table.call("DELETE", f"/v1/leases/{lease}")
+        self.sql.execute("update t set until = '2000-01-01' where k <= 2")
+        self.cluster.wait(lambda: rows(self.sql, "select k from t order by k") == [(3,), (4,), (6,)], "the expired and the attached rows are deleted")
+        with tempfile.TemporaryDirectory() as directory:
+            self.cluster.run_fscluster("export", "t", f"{directory}/rows.ndjson")
+            with open(f"{directory}/rows.ndjson") as lines:
+                self.assertEqual(sorted(json.loads(line)["k"] for line in lines), [3, 4, 6])
 
     def test_attached_rows_end_with_their_lease_after_each_exchange(self):
         self.sql.execute("insert into t values (1, 1)")

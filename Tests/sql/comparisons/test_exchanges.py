@@ -179,6 +179,8 @@ class Distributions(Case):
             "create table x (k int, id int unique)": "CREATE UNIQUE INDEX CONCURRENTLY ON public.x (k, id)",
             "create table x (k int, id int, v int, unique nulls not distinct (id) include (v))": "(k, id) INCLUDE (v) NULLS NOT DISTINCT;",
             "create table x (k int, id int unique initially deferred)": "x_id_key, ADD UNIQUE (k, id) DEFERRABLE INITIALLY DEFERRED",
+            'create table x (k int, s text); create unique index on x (s collate "C" text_pattern_ops desc nulls last)':
+                '(k, s COLLATE "C" text_pattern_ops DESC NULLS LAST)',
             "create table x (k int, exclude (k with =))": "exclusion constraint",
             "create table x (k int check (k > 0) no inherit)": "NO INHERIT",
             "create table x (k int); create table y () inherits (x)": "has a parent or a child",
@@ -204,6 +206,56 @@ class Distributions(Case):
         for user in "view plain", "view kept", "function emptied()", 'policy "unlisted" of table "other"':
             self.assertIn(f'{user} names table "x" with ONLY', obstacles)
         self.assertNotIn("harmless", obstacles)
+
+    def test_a_stored_query_cannot_get_only_during_the_job(self):
+        self.admin.execute("create table x (k int); insert into x values (1); create table other (k int)")
+        job = self.hold("fs_distribute('{x:k}', groups => 2)")
+        self.other.execute("create view harmless as select x.k from x left join only other on true")
+        for statement in ("create view plain as select k from only x", "create or replace view harmless as select k from only x",
+                          "create materialized view kept as select k from only x",
+                          "create function emptied() returns void language sql begin atomic delete from only x; end",
+                          "create policy unlisted on other using (not exists (select from only x))"):
+            self.assertIn("with ONLY", self.fails(errors.ObjectInUse, statement, self.other).message_primary)
+        self.resume(job)
+        self.assertEqual(self.rows("table harmless"), [(1,)])
+
+    def test_the_plan_warns_of_what_silently_finds_no_rows(self):
+        self.admin.execute("create table x (k int, j json)")
+        self.assertIn('table "x" by column "j"', self.fails(errors.UndefinedObject, "call fs_distribute('{x:j}', groups => 1)").message_primary)
+        for option in "dry_run => true", None:
+            plan = self.call("fs_distribute('{x:k}', groups => 1)", option)[1]
+            self.assertRegex(" ".join(plan["warnings"]), "pg_dump --table writes no rows.*ONLY finds no rows")
+            self.assertIn("over 1 group.", plan["steps"][0])
+
+    def test_indexes_are_created_and_dropped_concurrently(self):
+        self.admin.execute("create table x (k int, v int); insert into x select n % 10, n from generate_series(1, 100) n")
+        self.call("fs_distribute('{x:k}', groups => 2)")
+        self.call("fs_isolate('x', '7')")
+        indexes = "select indisvalid from pg_index join pg_partition_tree('x') on relid = indrelid"
+        self.admin.execute("insert into x values (7, 7)")
+        self.fails(errors.UniqueViolation, "create unique index concurrently x_key on x (k, v)")
+        self.fails(errors.FeatureNotSupported, "create unique index concurrently x_key on x (v)")
+        self.assertEqual(self.rows(indexes), [])
+        self.admin.execute("delete from x where v = 7")
+        self.admin.execute("create unique index concurrently x_key on x (k, v)")
+        self.assertEqual(self.rows(indexes), [(True,)] * self.value("select count(*) from pg_partition_tree('x')"))
+        for key in range(10):
+            self.assertEqual(self.fails(errors.UniqueViolation, f"insert into x values ({key}, {key + 10})", self.other).constraint_name, "x_key")
+        self.assert_checks_clean()
+        self.admin.execute("drop index concurrently x_key")
+        self.assertEqual(self.rows(indexes), [])
+        self.other.execute("insert into x values (1, 11)")
+
+    def test_storage_parameters_go_to_the_leaves_and_other_forms_have_a_hint(self):
+        self.admin.execute("create table x (k int); create unique index x_key on x (k); create table other (k int primary key)")
+        self.call("fs_distribute('{x:k}', groups => 2)")
+        options = "select reloptions from pg_class join pg_partition_tree('x') on relid = oid order by level"
+        self.admin.execute("alter table x set (fillfactor = 70)")
+        self.assertEqual(self.rows(options), [(None,), (["fillfactor=70"],), (["fillfactor=70"],)])
+        self.admin.execute("alter table x reset (fillfactor)")
+        self.assertEqual(self.rows(options), [(None,)] * 3)
+        self.assertIn("distributed", self.fails(errors.FeatureNotSupported, "alter table x add unique using index x_key").message_hint)
+        self.assertIn("distributed", self.fails(errors.WrongObjectType, "alter table x add foreign key (k) references other not valid").message_hint)
 
 
 class Alterations(Case):

@@ -32,15 +32,19 @@ struct DistributionDesigner {
     design.include(table)
     guard !table.oid.isTemporary else { return }
     _ = try editor.creationSchema(for: editor.qualifiedName(.table(table)))
-    let syntax = Syntax.IndexColumn(try Parser.expression(text: Quoting.identifier(name)))
-    guard let key = try design.checking(table, { try PartitionClauses(editor).key(.hash, [syntax], of: table) }) else {
-      return
-    }
+    guard let key = try hashKey(of: table, by: name) else { return }
     try checkParts(of: table, becomingPartitionedBy: key, column)
     try rejectUsesWithOnly(of: table)
     warnAboutPlacement(of: table, by: column)
+    design.warn(
+      "pg_dump --table writes no rows of a distributed table, and reports no error. Name its partitions too, as in --table 'orders*'."
+    )
+    design.warn(
+      "A statement that names a distributed table with ONLY finds no rows. Check the application and the bodies of functions."
+    )
     design.addStep(
-      "Distribute \(design.sqlName(of: table)) by the hash of \(Quoting.identifier(name)) over \(groups) groups.")
+      "Distribute \(design.sqlName(of: table)) by the hash of \(Quoting.identifier(name)) over \(groups) \(groups == 1 ? "group" : "groups")."
+    )
     try design.replace(table, copying: [table]) { builder in
       var model = table
       model.typedStorage = nil
@@ -57,6 +61,18 @@ struct DistributionDesigner {
       }
       let destinations = leaves.map { RewriteTarget.Destination(storing: $0, bound: $0.partitionOf?.bound) }
       return ([root] + leaves, RewriteTarget(key: key, destinations: destinations, conversions: [], sources: nil))
+    }
+  }
+
+  /// Returns nil after an obstacle.
+  private func hashKey(of table: TableDescriptor, by name: String) throws -> PartitionKey? {
+    let syntax = Syntax.IndexColumn(try Parser.expression(text: Quoting.identifier(name)))
+    do {
+      return try design.checking(table) { try PartitionClauses(editor).key(.hash, [syntax], of: table) }
+    } catch let error as SQLError where error.state == .undefinedObject {
+      throw SQLError(
+        error.state, "cannot distribute table \"\(table.name)\" by column \"\(name)\": \(error.message)",
+        hint: "Choose another column.")
     }
   }
 
@@ -128,6 +144,9 @@ struct DistributionDesigner {
     let old = index.columns.map { $0.id == 0 ? "…" : Quoting.identifier(table.column($0.id).name) }.joined(
       separator: ", ")
     let wider = Quoting.identifier(column.name) + ", " + old
+    let options: [String] = index.columns.map(options(of:))
+    // Only CREATE INDEX can express the options.
+    var losesOptions = options.contains { !$0.isEmpty }
     let remedy: String
     if index.oid == table.primaryKey?.oid {
       remedy = design.rewriteCommand(for: table, action: "ADD PRIMARY KEY (\(wider))")
@@ -139,20 +158,28 @@ struct DistributionDesigner {
         : "ALTER TABLE \(design.sqlName(of: table)) DROP CONSTRAINT \(name)"
       let condition = index.predicate == nil ? "" : " WHERE …"
       let included = index.included.map { Quoting.identifier(table.column($0).name) }.joined(separator: ", ")
-      let columns = included.isEmpty ? "(\(wider))" : "(\(wider)) INCLUDE (\(included))"
+      let include = included.isEmpty ? "" : " INCLUDE (\(included))"
       let nulls = index.nullsAreDistinct ? "" : " NULLS NOT DISTINCT"
       let target = design.sqlName(of: table)
       if let rule = index.conflicts, rule.isDeferrable {
         // Only a constraint can be deferred.
         let timing = rule.isInitiallyDeferred ? "DEFERRABLE INITIALLY DEFERRED" : "DEFERRABLE"
         let kind = index.isDeclaredPrimary ? "PRIMARY KEY" : "UNIQUE"
-        remedy = "\(drop), ADD \(kind)\(nulls) \(columns) \(timing)"
+        remedy = "\(drop), ADD \(kind)\(nulls) (\(wider))\(include) \(timing)"
       } else {
+        let keys: [String] = zip(index.columns, options).map { key, suffix in
+          (key.id == 0 ? "…" : Quoting.identifier(table.column(key.id).name)) + suffix
+        }
+        let columns = "(\(Quoting.identifier(column.name)), \(keys.joined(separator: ", ")))\(include)"
+        losesOptions = false
         remedy = "CREATE UNIQUE INDEX CONCURRENTLY ON \(target) \(columns)\(nulls)\(condition); \(drop)"
       }
     }
     var consequence =
       "With the wider key, (\(old)) is no longer unique by itself, and ON CONFLICT (\(old)) must become ON CONFLICT (\(wider))."
+    if losesOptions {
+      consequence += " The new key cannot keep the collations, operator classes and order of the old one."
+    }
     for (child, key) in catalog.references(to: table) where key.parentIndex == index.oid {
       consequence +=
         " Foreign key \"\(key.name)\" of table \"\(child.name)\" must be dropped first, and needs the further column."
@@ -161,6 +188,16 @@ struct DistributionDesigner {
     design.reject(
       table, "\(kind) \"\(index.name)\" of table \"\(table.name)\" lacks the distribution column \"\(column.name)\"",
       remedy: remedy, advice: consequence)
+  }
+
+  /// Returns what follows a column in CREATE INDEX, with a leading space unless it is empty.
+  private func options(of key: IndexDescriptor.Column) -> String {
+    var text = ""
+    if let collation = key.collation { text += " COLLATE \(editor.names.name(of: collation))" }
+    if let name = key.operatorClass { text += " \(name)" }
+    if key.isDescending { text += " DESC" }
+    if key.nullsFirst != key.isDescending { text += key.nullsFirst ? " NULLS FIRST" : " NULLS LAST" }
+    return text
   }
 
   private func warnAboutPlacement(of table: TableDescriptor, by column: ColumnDescriptor) {

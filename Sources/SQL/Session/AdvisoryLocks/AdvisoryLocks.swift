@@ -49,7 +49,8 @@ package final class AdvisoryLocks: TransactionParticipant {
     _ name: String, _ mode: LockMode, waits: Bool, isForSession: Bool, in transaction: SQLTransaction
   ) throws -> Bool {
     guard !isForSession || node.identity.hasClient else {
-      throw SQLError.unsupported("a session lock in a call of the row API", hint: "Use pg_advisory_xact_lock.")
+      throw SQLError.unsupported(
+        "a session lock in a background job or a call of the row API", hint: "Use pg_advisory_xact_lock.")
     }
     // The cluster may have been promoted since the last request.
     if node.isStandby { try node.perform(.refreshDirectory) }

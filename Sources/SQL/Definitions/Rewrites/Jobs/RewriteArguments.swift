@@ -57,7 +57,7 @@ struct RewriteArguments {
       let columns = Set(keys.map { Quoting.identifier($0.column) }).sorted().joined(separator: ", ")
       return resolved(
         .distribute(tables: tables, groups: groups), keys.map { $0.table },
-        detail: " by \(columns) over \(groups) groups")
+        detail: " by \(columns) over \(groups) \(groups == 1 ? "group" : "groups")")
     case .undistribute:
       let tables = try names().map(table(named:))
       return resolved(.undistribute(tables: tables.map { $0.oid }), tables, detail: "")
