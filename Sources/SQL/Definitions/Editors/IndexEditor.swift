@@ -30,7 +30,7 @@ struct IndexEditor {
     }
     var index = try define(syntax, on: table, label: "idx")
     index.isValid = fills
-    if !fills, editor.names.catalog.stored.hasOnlyGeneratedPartitions(table) {
+    if !fills, DistributionReaction(editor: editor).hasOnlyGeneratedPartitions(table) {
       try editor.hierarchy.lockPartitions(below: table.oid)
       try addUnfilled(index, toAndBelow: table.oid)
       return (index.oid, table.oid)

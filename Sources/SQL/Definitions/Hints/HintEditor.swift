@@ -79,7 +79,9 @@ struct HintEditor {
     if case .parameters(let list) = change, list.hints.isEmpty { return }
     let catalog = editor.names.catalog.stored
     // PostgreSQL would not load the parameters of a partitioned table, so the leaves of a distributed one keep them.
-    if case .parameters = change, let table = catalog.table(oid), catalog.hasOnlyGeneratedPartitions(table) {
+    if case .parameters = change, let table = catalog.table(oid),
+      DistributionReaction(editor: editor).hasOnlyGeneratedPartitions(table)
+    {
       for leaf in try editor.hierarchy.lockPartitions(below: oid) where !leaf.isPartitioned {
         try editor.updateTable(leaf.oid) { try apply(change, to: &$0) }
       }

@@ -2,13 +2,6 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
 
-extension StoredCatalog {
-  /// Whether a table is distributed, and has no partition that was made by hand. It then accepts more of a plain table's statements.
-  func hasOnlyGeneratedPartitions(_ table: TableDescriptor) -> Bool {
-    isDistributed(table) && descendants(of: table.oid).allSatisfy { $0.isGeneratedPartition }
-  }
-}
-
 /// Keeps the generated partitions of a distributed table from getting properties that only the table may have (Docs/Decisions/0336).
 ///
 /// Its owner may still give a partition another name, a comment, indexes, constraints and options for its storage.
@@ -39,6 +32,11 @@ struct DistributionReaction: CatalogReaction {
       guard !oids.contains(catalog.standIn(for: partition).oid) else { continue }
       throw SQLError.generatedPartition(partition, cannot: action, in: catalog)
     }
+  }
+
+  /// Whether a table is distributed, and has no partition that was made by hand. It then accepts more of a plain table's statements.
+  func hasOnlyGeneratedPartitions(_ table: TableDescriptor) -> Bool {
+    catalog.isDistributed(table) && catalog.descendants(of: table.oid).allSatisfy { $0.isGeneratedPartition }
   }
 
   private func check(_ new: TableDescriptor, formerly old: TableDescriptor) throws {
