@@ -314,7 +314,11 @@ class Constraints(Case):
         self.assert_found({("partition-bound", "low"): ["(id)=(15)"], ("partition-bound", "rest"): ["(id)=(6)"]})
         self.sql("delete from low where id = 15; delete from rest where id = 6; insert into t values (15), (6)")
         self.assert_clean()
-        self.smuggle("t", "id int primary key", "(1)")
+        # The shards of a partitioned table are those of its partitions, so they do not name its own storage.
+        prefix = self.catalog_name("low").removesuffix("catalog")
+        names = [table["name"] for table in self.storage.call("GET", "/v1/tables").json["tables"]]
+        (own,) = [name for name in names if name.startswith(prefix) and name.endswith(".t")]
+        self.smuggle(own, "id int primary key", "(1)")
         self.assert_found({("partition-bound", "t"): ["(id)=(1)"]})
 
     def test_a_generated_column(self):
