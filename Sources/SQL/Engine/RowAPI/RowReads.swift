@@ -26,7 +26,15 @@ struct RowReads {
     let format: ResponsePrinter.Format
     let target: Target
     /// Set if the table is partitioned.
-    var routes: RowRoutes?
+    let routes: RowRoutes?
+
+    init(_ call: RowCall, table: RowTable, columns: [Int], format: ResponsePrinter.Format, target: Target) throws {
+      self.table = table
+      self.columns = columns
+      self.format = format
+      self.target = target
+      routes = table.isPartitioned ? try call.routes(of: table) : nil
+    }
 
     var printer: ResponsePrinter { ResponsePrinter(table: table.facade, columns: columns, format: format) }
 
@@ -72,6 +80,13 @@ struct RowReads {
       if isFollower, reply.problem == nil { reply.staleness = Nanoseconds(0) }
       return reply
     }
+    return try readInTransaction(operation, at: snapshot, isFollower: isFollower, call)
+  }
+
+  /// Serves any read. It is not inlined, so that a read of the latest row does not pay for the variables that its closures capture.
+  @inline(never) private static func readInTransaction(
+    _ operation: Operation, at snapshot: Timestamp?, isFollower: Bool, _ call: RowCall
+  ) throws -> Reply {
     let reads = if case .lookups(let lookups) = operation { lookups } else { [operation] }
     let names = try reads.map { read in
       guard case .lookup(let body) = read else { return read.table ?? "" }
@@ -89,7 +104,7 @@ struct RowReads {
     func serve(in transaction: SQLTransaction) throws -> Reply {
       if call.request.transaction?.lock != nil { try lockRewrittenTables(among: names, call) }
       let reader = try authorize(in: transaction)
-      let queries = try reads.map(reader.routedQuery)
+      let queries = try reads.map(reader.query)
       var reply =
         if case .lookups = operation { try reader.combined(queries, of: reads) } else {
           try reader.read(queries[0], after: 0)
@@ -131,7 +146,7 @@ struct RowReads {
     guard call.request.transaction == nil, read.readsOneRow else { return nil }
     return try call.withCachedCatalog { transaction in
       guard let reader = RowPermit.ifUnaudited(call).map({ RowReads(call: call, permit: $0) }),
-        let query = try? reader.routedQuery(read), !query.table.descriptor.isImplicit,
+        let query = try? reader.query(read), !query.table.descriptor.isImplicit,
         case .row(let values) = query.target, let layout = try? query.layout(),
         let key = try? query.stateKey(values, layout)
       else { return nil }
@@ -195,12 +210,6 @@ struct RowReads {
     return call.find(typed.table.name)?.typedStorage?.layoutHash == typed.table.layoutHash
   }
 
-  private func routedQuery(_ read: Operation) throws -> Query {
-    var query = try query(read)
-    if query.table.isPartitioned { query.routes = try call.routes(of: query.table) }
-    return query
-  }
-
   private func query(_ read: Operation) throws -> Query {
     func columns(_ table: RowTable, _ text: [UInt8]?) throws -> [Int] {
       try text.map { try $0.withBytes(table.facade.projection) } ?? permit.defaultPositions(of: table)
@@ -208,12 +217,13 @@ struct RowReads {
     switch read {
     case .get(let path, let names):
       let table = try call.table(path.table)
-      return Query(
-        table: table, columns: try columns(table, names), format: .json, target: .row(try table.key(path: path.key)))
+      return try Query(
+        call, table: table, columns: try columns(table, names), format: .json,
+        target: .row(try table.key(path: path.key)))
     case .scan(let scan):
       let table = try call.table(scan.table)
-      return Query(
-        table: table, columns: try columns(table, scan.columns), format: scan.lines ? .lines : .json,
+      return try Query(
+        call, table: table, columns: try columns(table, scan.columns), format: scan.lines ? .lines : .json,
         target: .page(scan))
     case .lookup(let body): return try query(lookup: body)
     case .read(let typed): return try query(typed)
@@ -238,7 +248,7 @@ struct RowReads {
         throw error.of(operation: position)
       }
     }
-    return Query(table: table, columns: columns, format: .json, target: .rows(keys))
+    return try Query(call, table: table, columns: columns, format: .json, target: .rows(keys))
   }
 
   private func query(_ read: TypedRead) throws -> Query {
@@ -253,7 +263,7 @@ struct RowReads {
       target = .page(scan, encoding.description.isSQL ? nil : try KeyRange(table.layout().stored, typed))
     }
     let columns = read.columns?.compactMap(table.facade.column(id:)) ?? permit.defaultPositions(of: table)
-    return Query(table: table, columns: columns, format: .typed, target: target)
+    return try Query(call, table: table, columns: columns, format: .typed, target: target)
   }
 
   // MARK: - Reading
