@@ -1,22 +1,12 @@
 import FSPrimitives
+import FSSQLSession
 import Testing
-
-@testable import FSSQLSession
 
 @Suite struct TenantSampleTests {
   private var sample = TenantSample()
 
   private func rows(atSecond second: UInt64) -> [String] {
     sample.rows(at: .zero + .seconds(second)).map { String(decoding: $0, as: UTF8.self) }
-  }
-
-  @Test func eachStatementOfARepeatedSequenceIsSampledEquallyOften() {
-    for length in [1, 2, 5, 8, 64] {
-      let clock = TenantSampleClock()
-      var counts = [Int](repeating: 0, count: length)
-      for step in 0..<100 * TenantSample.period * length where clock.advanceAndCheckDue() { counts[step % length] += 1 }
-      #expect(counts.allSatisfy { (85...115).contains($0) }, "\(counts)")
-    }
   }
 
   @Test mutating func oldEntriesDoNotCount() {

@@ -203,8 +203,7 @@ class RoutedWrites(Scenarios, unittest.TestCase):
         call("PUT", "/v1/tables/part_low/rows/5", {"n": 5})
         with self.assertRaisesRegex(Problem, "partition constraint"):
             call("PUT", "/v1/tables/part_low/rows/15000", {"n": 5})
-        for method, path, body in [("PUT", "tables/whole/rows/6", {"n": 6}), ("GET", "tables/whole/rows/5", None),
-                                   ("GET", "tables/whole/rows", None), ("GET", "changes?table=whole&follow=false", None)]:
-            with self.assertRaisesRegex(Problem, "is partitioned"):
-                call(method, f"/v1/{path}", body)
-        self.assertEqual(self.rows("whole"), [(1, 0), (5, 5)])
+        call("PUT", "/v1/tables/whole/rows/6", {"n": 6})
+        self.assertEqual(call("GET", "/v1/tables/part_low/rows/6").json["n"], 6)
+        self.assertEqual(call("GET", "/v1/tables/whole/rows/5").json["n"], 5)
+        self.assertEqual(self.rows("whole"), [(1, 0), (5, 5), (6, 6)])
