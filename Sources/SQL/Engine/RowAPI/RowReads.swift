@@ -21,20 +21,12 @@ struct RowReads {
       case page(ScanQuery, KeyRange? = nil)
     }
 
+    /// Set if the table is partitioned.
+    let routes: RowRoutes?
     let table: RowTable
     let columns: [Int]
     let format: ResponsePrinter.Format
     let target: Target
-    /// Set if the table is partitioned.
-    let routes: RowRoutes?
-
-    init(_ call: RowCall, table: RowTable, columns: [Int], format: ResponsePrinter.Format, target: Target) throws {
-      self.table = table
-      self.columns = columns
-      self.format = format
-      self.target = target
-      routes = table.isPartitioned ? try call.routes(of: table) : nil
-    }
 
     var printer: ResponsePrinter { ResponsePrinter(table: table.facade, columns: columns, format: format) }
 
@@ -154,7 +146,7 @@ struct RowReads {
         guard let (row, etag) = try transaction.committedRow(key) else { throw Self.rowNotFound }
         let found = KeyedRow(key: key, row: row)
         guard try query.largeValues(of: found, layout).isEmpty else { return nil }
-        return try reader.reply(with: found, etag: etag, to: query, layout)
+        return try reader.reply(with: found, ofSize: row.count, etag: etag, to: query, layout)
       } catch let error where error.allowsRetry {
         call.noteRetry(after: error)
         return nil
@@ -164,8 +156,10 @@ struct RowReads {
 
   static let rowNotFound = Rejection(.rowNotFound, "There is no row with this key.")
 
-  private func reply(with row: KeyedRow, etag: Timestamp?, to query: Query, _ layout: TableLayout) throws -> Reply {
-    let needed = min(try size(of: row, in: query, layout), Self.pageBytes)
+  private func reply(with row: KeyedRow, ofSize size: Int, etag: Timestamp?, to query: Query, _ layout: TableLayout)
+    throws -> Reply
+  {
+    let needed = min(size, Self.pageBytes)
     guard needed <= bytesMax else { return Reply(responseBytesNeeded: needed) }
     var reply = Reply(outcome: .result, etag: etag)
     try append(row, in: query, layout, to: &reply.body)
@@ -210,6 +204,10 @@ struct RowReads {
     return call.find(typed.table.name)?.typedStorage?.layoutHash == typed.table.layoutHash
   }
 
+  private func routes(of table: RowTable) throws -> RowRoutes? {
+    table.isPartitioned ? try call.routes(of: table) : nil
+  }
+
   private func query(_ read: Operation) throws -> Query {
     func columns(_ table: RowTable, _ text: [UInt8]?) throws -> [Int] {
       try text.map { try $0.withBytes(table.facade.projection) } ?? permit.defaultPositions(of: table)
@@ -217,13 +215,14 @@ struct RowReads {
     switch read {
     case .get(let path, let names):
       let table = try call.table(path.table)
-      return try Query(
-        call, table: table, columns: try columns(table, names), format: .json,
+      return Query(
+        routes: try routes(of: table), table: table, columns: try columns(table, names), format: .json,
         target: .row(try table.key(path: path.key)))
     case .scan(let scan):
       let table = try call.table(scan.table)
-      return try Query(
-        call, table: table, columns: try columns(table, scan.columns), format: scan.lines ? .lines : .json,
+      return Query(
+        routes: try routes(of: table), table: table, columns: try columns(table, scan.columns),
+        format: scan.lines ? .lines : .json,
         target: .page(scan))
     case .lookup(let body): return try query(lookup: body)
     case .read(let typed): return try query(typed)
@@ -248,7 +247,7 @@ struct RowReads {
         throw error.of(operation: position)
       }
     }
-    return try Query(call, table: table, columns: columns, format: .json, target: .rows(keys))
+    return Query(routes: try routes(of: table), table: table, columns: columns, format: .json, target: .rows(keys))
   }
 
   private func query(_ read: TypedRead) throws -> Query {
@@ -263,7 +262,7 @@ struct RowReads {
       target = .page(scan, encoding.description.isSQL ? nil : try KeyRange(table.layout().stored, typed))
     }
     let columns = read.columns?.compactMap(table.facade.column(id:)) ?? permit.defaultPositions(of: table)
-    return try Query(call, table: table, columns: columns, format: .typed, target: target)
+    return Query(routes: try routes(of: table), table: table, columns: columns, format: .typed, target: target)
   }
 
   // MARK: - Reading
@@ -285,7 +284,9 @@ struct RowReads {
       else {
         throw Self.rowNotFound
       }
-      return try self.reply(with: KeyedRow(key: key, row: row), etag: state.etag, to: query, layout)
+      let found = KeyedRow(key: key, row: row)
+      return try self.reply(
+        with: found, ofSize: size(of: found, in: query, layout), etag: state.etag, to: query, layout)
     case .rows(let list):
       query.printer.openList(&reply.body)
       for (number, part) in try list.map({ try query.stateKey($0, layout) }).chunks(ofCount: Batch.sizeMax).enumerated()
