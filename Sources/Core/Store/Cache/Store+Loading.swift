@@ -59,10 +59,19 @@ extension Store {
     return true
   }
 
-  /// For tests: evicts the page at random, if it is evictable. Recently loaded pages are spared so that retries make
-  /// progress.
+  /// The number of accesses to the store for which a loaded page is spared from injected misses.
+  private static let sparedAccesses: UInt32 = 500
+  /// No miss is injected during the last `injectionPause` of every `injectionPeriod` accesses.
+  private static let injectionPeriod: UInt32 = 1 << 17
+  private static let injectionPause: UInt32 = 1 << 14
+
+  /// For tests: evicts the page at random, if it is evictable.
+  ///
+  /// A command starts again after each miss. Recently loaded pages are spared, so that a small command soon succeeds. A
+  /// command with more than `sparedAccesses` would miss at every attempt, and succeeds in the next pause.
   private func injectsMiss(_ page: PageID) -> Bool {
-    guard accessCount &- loadedAt[page, default: 0] > 500 else { return false }
+    guard accessCount % Self.injectionPeriod < Self.injectionPeriod - Self.injectionPause else { return false }
+    guard accessCount &- loadedAt[page, default: 0] > Self.sparedAccesses else { return false }
     return missRandom.chance(limits.missChance, outOf: 1000) && evict(page)
   }
 

@@ -4,7 +4,7 @@ import FSPrimitives
 /// The constants of a lane that tests can change. The simulator gives most of them similar values.
 ///
 /// They make small requests take the paths of large ones. Timeouts and limits that reject requests are not among them. Neither is
-/// `StoreLimits.missChance`: a command starts again after each miss, so one that reads many pages would never finish.
+/// `StoreLimits.missChance`: a command starts again after each miss, so one that reads many pages would be very slow.
 enum NodeConstants {
   static var all: [TestConstant] { settings.map(\.constant) }
   static var settings: [BoundConstant<NodeSettings>] { transactions + commands + shards }
