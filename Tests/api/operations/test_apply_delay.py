@@ -43,14 +43,16 @@ class ApplyDelay(Case):
             session.execute("create table drafts (id int primary key, body text)")
             session.execute("insert into drafts select g, repeat('x', 500) from generate_series(1, 2000) g")
             session.execute("alter table drafts rename to orders")
-            session.execute("create table other (id int primary key)")
+            session.execute("create table first (id int primary key); create table second (id int primary key)")
         leader = self.cluster.leader_of("shop.public.orders")
         slow = self.cluster.follower("shop.public.orders")
         # A detach takes a checkpoint. The node then starts with an empty cache, because it need not apply the insert again.
+        # The first checkpoint to end may have begun before the insert, so two are awaited.
         self.cluster.wait_equal(leader)
-        checkpoints = self.metrics(slow)["checkpoints_total"]
-        self.database.detach("shop.public.other")
-        self.cluster.wait(lambda: self.metrics(slow)["checkpoints_total"] > checkpoints, "the follower has a checkpoint")
+        for table in ("first", "second"):
+            checkpoints = self.metrics(slow)["checkpoints_total"]
+            self.database.detach(f"shop.public.{table}")
+            self.cluster.wait(lambda: self.metrics(slow)["checkpoints_total"] > checkpoints, "the follower has a checkpoint")
         self.cluster.stop(slow)
         self.cluster.start(slow)
         self.cluster.wait_ready(slow)
@@ -59,25 +61,38 @@ class ApplyDelay(Case):
         for node in NODES:
             with postgres.connect(self.cluster, node, dbname="shop") as session:
                 session.execute("select * from orders where false")
-        self.assertEqual(self.delays(leader), [])
+        self.cluster.wait(lambda: not self.delays(leader), "no delay is reported")
         self.assertGreater(sum(value for series, value in self.metrics(leader).items() if series.startswith("apply_delay_seconds_count")), 0)
 
         self.inject(slow, page_read_delay="60000ms")
         with postgres.connect(self.cluster, leader, dbname="shop") as session:
             session.execute("update orders set body = 'y' where id % 100 = 0")
-        self.cluster.wait(lambda: self.delays(leader), "the delay is reported")
-        [warning] = self.delays(leader)
-        self.assertEqual((warning["nodes"], warning["table"]), ([f"n{slow}"], "shop.public.orders"))
+        # A brief delay during the restart can belong to the same report, which then appears before the update has waited for 5 s.
+        lasting = 'apply_lasting_delay_seconds{work="write",resource="page-reads"}'
+        self.cluster.wait(lambda: self.metrics(slow).get(lasting, 0) >= 5, "the update has waited for 5 s", pause=0.2)
+        self.assertGreaterEqual(self.metrics(slow)["apply_oldest_age_seconds"], 5)
         cause = (rf"n{slow} is \d+ s behind in applying the log of shard \d+ of database shop, .* "
                  r"It is applying writes in table shop.public.orders, and waits for page reads\.")
-        self.assertRegex(warning["cause"], cause)
+
+        # A report leaves out a node that answers late, and the slow node spends a part of that time waiting for its catalog.
+        def wait_for_finding(source, findings):
+            """Returns the only finding of this kind."""
+            found = []
+
+            def is_reported():
+                found[:] = [one for one in findings() if one["kind"] == "apply-delay"]
+                return found
+
+            self.cluster.wait(is_reported, f"{source} reports the delay")
+            [finding] = found
+            self.assertRegex(finding["cause"], cause)
+            return finding
+
+        warning = wait_for_finding("the API", lambda: self.delays(leader))
+        self.assertEqual((warning["nodes"], warning["table"]), ([f"n{slow}"], "shop.public.orders"))
         self.assertIn(f"the disk of n{slow}", warning["remedy"])
-        self.assertRegex(self.fscluster("status"), cause)
-        findings = json.loads(self.fscluster("doctor", "--json"))["findings"]
-        self.assertTrue(any(one["kind"] == "apply-delay" and re.match(cause, one["cause"]) for one in findings), findings)
-        metrics = self.metrics(slow)
-        self.assertGreaterEqual(metrics["apply_oldest_age_seconds"], 5)
-        self.assertGreaterEqual(metrics['apply_lasting_delay_seconds{work="write",resource="page-reads"}'], 5)
+        wait_for_finding("doctor", lambda: json.loads(self.fscluster("doctor", "--json"))["findings"])
+        self.cluster.wait(lambda: re.search(cause, self.fscluster("status")), "status reports the delay")
 
 
 class Lanes(Case):
