@@ -29,7 +29,10 @@ class PlainJobs:
 
     def run(self, request):
         log(f"fscluster {' '.join(request.command)}")
-        self._site.fscluster(*request.command)
+        self._site.fscluster(*request.command, progress=self._progress)
+
+    def _progress(self):
+        return self._site.sql(f"select {', '.join(PROGRESS)} from fs_rewrites order by id desc limit 1")
 
 
 class DisturbedJobs:

@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import tempfile
 import time
 
 import psycopg
@@ -66,11 +67,21 @@ class Site:
         require(response.status < 400, f"{method} {path}: {response.body}")
         return response.json
 
-    def fscluster(self, *arguments):
+    def fscluster(self, *arguments, progress=lambda: None):
+        """Returns the output of a command that succeeds. The time limit starts again whenever `progress` returns another value."""
         access = ["--endpoints", self.cluster.url(self.node, ""), "--ca", f"{self.cluster.path}/ca/nodes.pem", "--token", self.cluster.token]
-        done = subprocess.run([FSCLUSTER, *arguments, *access], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False)
-        require(done.returncode == 0, f"fscluster {' '.join(arguments)} exited with {done.returncode}:\n{done.stdout}{done.stderr}")
-        return done.stdout
+        command = f"fscluster {' '.join(arguments)}"
+        with tempfile.TemporaryFile("w+") as output:
+            process = subprocess.Popen([FSCLUSTER, *arguments, *access], stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
+            try:
+                self.eventually(f"{command} ends", lambda: require(process.poll() is not None, progress() or "it is running"), progress=progress)
+            finally:
+                process.kill()
+                process.wait()
+            output.seek(0)
+            text = output.read()
+        require(process.returncode == 0, f"{command} exited with {process.returncode}:\n{text}")
+        return text
 
     def eventually(self, what, check, has_failed=lambda: None, progress=lambda: None):
         """Repeats `check` until it raises no `Failure`, and returns its result. `has_failed` may raise one to end the wait early.
