@@ -78,6 +78,22 @@ class Case(unittest.TestCase):
 
 
 class Names(Case):
+    def test_copy_to_gives_all_rows_as_before(self):
+        self.sql.execute(f"{ROWS}; alter table t add twice int generated always as (2 * v) stored; create role reader; grant select (k) on t to reader")
+        reader = self.acting_as("reader")
+
+        def copied(connection, source):
+            with connection.cursor().copy(f"copy {source} to stdout") as copy:
+                return sorted(copy.rows())
+
+        before = copied(self.sql, "t"), copied(reader, "t (k)")
+        self.assertEqual([len(part) for part in before], [20, 20])
+        for change in LAYOUT_CHANGES:
+            self.sql.execute(change)
+            self.assertEqual((copied(self.sql, "t"), copied(reader, "t (k)")), before, change)
+            with self.assertRaises(psycopg.errors.InsufficientPrivilege):
+                copied(reader, "t")
+
     def test_errors_are_the_same_as_before(self):
         self.sql.execute("""
             create table parent (id int primary key); insert into parent values (1);

@@ -399,15 +399,16 @@ final class StatementDispatcher {
     defer { progress.end() }
     switch copy.direction {
     case .to(let inner):
-      var query = statement.inner(inner)
       let (result, table) = try withCatalog {
         let table = try copy.source.flatMap(copiedTable)
         progress.begin(isInput: false, table: table?.oid)
-        if let table, let name = copy.source, !table.generatedPositions.isEmpty {
+        var query = inner
+        if let table, let name = copy.source {
           let columns = try table.copiedColumns(copy.sourceColumns).map { $0.name }
-          query = statement.inner(Syntax.Copy.query(of: columns, from: name))
+          // ONLY leaves out the tables that inherit, but would find no rows in a distributed table.
+          query = Syntax.Copy.query(of: columns, from: name, isOnly: table.hasChildren)
         }
-        return (try execute(query, [], rowsWanted: Batch.sizeMax), table)
+        return (try execute(statement.inner(query), [], rowsWanted: Batch.sizeMax), table)
       }
       var writer = CopyWriter(options, client, progress, session)
       return try writer.write(result, of: table)
@@ -434,14 +435,15 @@ final class StatementDispatcher {
 
   /// Resolves the source of COPY TO. Returns nil for a system table or an unknown name. Throws 42809.
   private func copiedTable(_ name: Syntax.Name) throws -> TableDescriptor? {
-    guard let relation = try session.names().find(name) else { return nil }
+    let names = try session.names()
+    guard let relation = try names.find(name) else { return nil }
     guard relation.kind == .table else {
       throw SQLError(
         .wrongObjectType, "cannot copy from \(relation.kind.rawValue) \"\(name.name)\"", hint: "Use COPY (SELECT …) TO."
       )
     }
     guard case .table(let table) = relation else { return nil }
-    guard !table.isPartitioned else {
+    guard !table.isPartitioned || names.catalog.stored.isDistributed(table) else {
       throw SQLError(
         .wrongObjectType, "cannot copy from partitioned table \"\(name.name)\"", hint: "Use COPY (SELECT …) TO.")
     }

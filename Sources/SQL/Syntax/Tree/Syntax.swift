@@ -398,13 +398,13 @@ package enum Syntax {
     /// The WHERE clause of COPY FROM.
     package var condition: Expression?
 
-    /// Returns the query that reads some columns of a table, or for nil all of them. It leaves out the tables that inherit from it.
-    package static func query(of columns: [String]?, from table: Name) -> Statement {
+    /// Returns the query that reads some columns of a table, or for nil all of them.
+    package static func query(of columns: [String]?, from table: Name, isOnly: Bool = true) -> Statement {
       let values: [Expression.Kind] = columns?.map { .column([$0]) } ?? [.star([])]
       let targets: [Target] = values.map { Target(expression: Expression($0)) }
-      var only = table
-      only.isOnly = true
-      return .query(Query(.select(Select(targets: targets, from: [.table(only, nil)]))))
+      var source = table
+      source.isOnly = isOnly
+      return .query(Query(.select(Select(targets: targets, from: [.table(source, nil)]))))
     }
   }
 
