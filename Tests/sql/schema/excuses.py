@@ -53,7 +53,7 @@ def obstacle_to_an_online_rewrite(difference):
         return difference.ours.state in ("0A000", "42704", "42P17")
     if difference.step_has("fs_rewrite"):
         return difference.step_has("^alter table") and difference.ours.state == "0A000"
-    return not distributions(difference) and "is not distributed" in difference.ours.message
+    return not distributions(difference) and bool(re.search("is not distributed|has no hash partition", difference.ours.message))
 
 
 @rule(Remedy.OMIT_STEP)

@@ -17,6 +17,13 @@ def printed_constant_with_a_nested_modifier(difference):
 
 
 @rule(Remedy.END)
+def new_type_of_a_column_with_a_domain(difference):
+    """PostgreSQL stores the cast from a domain to its base type in a check, and so can still apply it after the column has got another type."""
+    is_refused = difference.states == ("42883", None) and difference.step_has(r"alter column \w+ type")
+    return is_refused and difference.history_has("^create domain") and difference.history_has(r"\bcheck \(")
+
+
+@rule(Remedy.END)
 def view_of_a_whole_row(difference):
     """Such a view depends on all columns of the table, so none can get another type or be dropped without it (Docs/SQL/Views.md)."""
     history = "\n".join(difference.history)
