@@ -13,7 +13,7 @@ class PartitionedWatches(ClusterCase):
             self.client.sql(f"create table {name}_{remainder} partition of {name} for values with (modulus 3, remainder {remainder})")
         return self.client.table(name)
 
-    def test_a_cache_resumes_and_is_told_when_to_start_again(self):
+    def test_a_cache_resumes_and_is_notified_when_to_start_again(self):
         self.create_partitioned("cached", "k bigint primary key, v bigint", "k")
         self.client.sql("insert into cached select k, 0 from generate_series(1, 9) k")
         relay, configuration = self.relayed()

@@ -18,7 +18,7 @@ struct TroubledRewrite: Decodable {
         remedy:
           "`\(AdvisedCommand("fscluster jobs explain", [job]))` shows the error. Remove its cause, and start again.")
     }
-    let cancel = "To give up, run `\(AdvisedCommand("fscluster jobs cancel", [job]))`."
+    let cancel = "To cancel the job, run `\(AdvisedCommand("fscluster jobs cancel", [job]))`."
     guard let waitingFor else {
       return finding(
         "\(subject) is paused on request. Meanwhile the table's writes cost more, and its definition cannot change.",

@@ -10,7 +10,7 @@ struct RewriteCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "rewrite", abstract: "Change a table's column types or primary key while writers continue.",
     discussion: """
-      Without an action, the table and its indexes are only written anew.
+      Without an action, the table and its indexes are only rebuilt.
 
       Example: fscluster rewrite orders 'ALTER id TYPE bigint'
       """)

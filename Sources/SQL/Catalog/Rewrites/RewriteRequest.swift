@@ -14,7 +14,7 @@ package enum RewriteRequest: Codable, Sendable, Equatable {
   }
 
   /// Applies actions of ALTER TABLE that change types or the primary key, such as `ALTER id TYPE bigint`. Without any, the table and
-  /// its indexes are only written anew.
+  /// its indexes are only rebuilt.
   case alter(table: OID, actions: String)
   /// Makes each table a hash-partitioned one with this modulus. Partitions with the same remainder share a colocation group.
   case distribute(tables: [Distribution], groups: Int)

@@ -37,7 +37,7 @@ struct AlterationDesigner {
         remedy: design.rewriteCommand(for: root, action: text), state: .invalidTableDefinition)
     }
     let what = actions.isEmpty ? "" : " with: \(text)"
-    design.addStep("Write \(design.sqlName(of: table)) and its indexes anew\(what).")
+    design.addStep("Rewrite \(design.sqlName(of: table)) and its indexes\(what).")
     var altered: [Altered] = []
     for (root, actions) in try addingReferencingColumns(to: actions, of: table) {
       if !actions.isEmpty { try checkHasNoAttachedRows(root) }
@@ -83,7 +83,7 @@ struct AlterationDesigner {
         let action = "ALTER \(Quoting.identifier(column.name)) TYPE \(type.displayName)"
         found[position].actions.types += try RewriteActions(parsing: action).types
         design.addStep(
-          "Write \(design.sqlName(of: root)) and its indexes anew, because of a foreign key, with: \(action).")
+          "Rewrite \(design.sqlName(of: root)) and its indexes, because of a foreign key, with: \(action).")
         waiting.append((root, column.name, type))
       }
     }

@@ -1,7 +1,7 @@
 import FSSQLCatalog
 import FSSQLTypes
 
-/// The bound expressions of a table's `RewriteTarget` (Docs/Internals/Mirrored-writes.md). They are not part of any plan: whoever writes
+/// The bound expressions of a table's `RewriteTarget` (Docs/Internals/Mirrored-writes.md). They are not part of any plan: each writer of
 /// the table binds them when it first needs them.
 package struct MirrorRules {
   /// How a column of the destinations gets its value.

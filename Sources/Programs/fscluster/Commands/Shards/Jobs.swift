@@ -90,7 +90,7 @@ struct Jobs: ParsableCommand {
   }
 
   struct Pause: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Pause a rewrite. Writers go on maintaining its copy.")
+    static let configuration = CommandConfiguration(abstract: "Pause a rewrite. Writers still maintain its copy.")
 
     @Argument(help: "The job ID, as DATABASE/NUMBER.") var id: RewriteID
     @Flag(help: "Print the job as JSON.") var json = false

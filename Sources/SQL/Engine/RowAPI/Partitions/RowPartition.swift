@@ -11,7 +11,7 @@ import FSTables
 /// The *named table* parses requests, and has the defaults, the privileges, the policies and the statement triggers. The leaf has the
 /// rows, with its own order of columns. Positions that are passed to this class are those of the named table.
 ///
-/// For a key that no leaf accepts, the named table stands in for one. Its storage is empty, so such a row is missing like any other.
+/// For a key that no leaf accepts, the named table serves as the leaf. Its storage is empty, so such a row is missing like any other.
 final class RowPartition {
   let descriptor: TableDescriptor
   let layout: TableLayout
