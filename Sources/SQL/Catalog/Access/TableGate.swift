@@ -29,7 +29,7 @@ package struct TableGate {
 
   /// `catalog` must be that of `database`. A dropped table may have outlasted its schema.
   package init(_ named: TableDescriptor, in database: DatabaseDescriptor, _ catalog: CatalogSnapshot) {
-    let descriptor = catalog.stored.standIn(for: named)
+    let descriptor = catalog.stored.logicalTable(of: named)
     needsWhole = named.isGeneratedPartition
     let schema = catalog.schema(descriptor.schema).flatMap { $0.isBuiltIn ? nil : $0 }
     entrance = Self.entrance(to: schema, in: database)

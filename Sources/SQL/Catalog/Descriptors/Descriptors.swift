@@ -251,8 +251,8 @@ package struct RetiredTable: Codable {
   package var lineage: UInt64?
   /// True if an online rewrite has given the table other storage with the same rows. This and the next two need cluster version 4.
   package var isContinued: Bool?
-  /// For a generated partition: the table that has stood for it.
-  package var standIn: OID?
+  /// For a generated partition: its distributed table.
+  package var logicalTable: OID?
   /// For a dropped partitioned table: the ids of the stored tables that had its rows. Named storage has the id 0.
   package var leaves: [OID]?
 

@@ -70,7 +70,7 @@ package struct Publication: Codable, Sendable {
 
   /// Returns nil unless the publication includes the table or one of its ancestors.
   package func route(of table: TableDescriptor, in catalog: StoredCatalog) -> Route? {
-    guard catalog.standIn(for: table).isPublishable else { return nil }
+    guard catalog.logicalTable(of: table).isPublishable else { return nil }
     let lineage: [TableDescriptor] = [table] + catalog.ancestors(of: table)
     guard let top = lineage.lastIndex(where: { includes(schema: $0.schema) || membership(of: $0) != nil }) else {
       return nil

@@ -31,7 +31,7 @@ package final class UnpublishableChanges: Sendable {
 
   /// Returns nil if the table accepts all changes. For a partitioned table that is not distributed, the leaves decide.
   package static func of(_ changed: TableDescriptor, in catalog: StoredCatalog) -> UnpublishableChanges? {
-    let table = catalog.standIn(for: changed)
+    let table = catalog.logicalTable(of: changed)
     var errors: [(event: TriggerEvent, error: SQLError)] = []
     for publication in catalog.publications where !table.isPartitioned || catalog.isDistributed(table) {
       guard let route = publication.route(of: table, in: catalog), let (state, detail) = obstacle(of: table, on: route)

@@ -8,7 +8,7 @@ import FSSQLTypes
 extension StoredCatalog {
   /// Returns the table whose name, privileges, policies, statement triggers and publications apply to the rows of `table`. That is the
   /// distributed table for a generated partition, and otherwise `table` itself.
-  package func standIn(for table: TableDescriptor) -> TableDescriptor {
+  package func logicalTable(of table: TableDescriptor) -> TableDescriptor {
     guard table.isGeneratedPartition else { return table }
     return ancestors(of: table).first { !$0.isGeneratedPartition } ?? table
   }
@@ -19,11 +19,11 @@ extension StoredCatalog {
     return self.table(first.oid)?.isGeneratedPartition == true
   }
 
-  /// Returns the descriptor from which to bind the triggers of a statement that changes `table` without passing through its stand-in.
+  /// Returns the descriptor from which to bind the triggers of a statement that changes `table` without passing through its logical table.
   /// Throws XX001.
-  package func withStatementTriggersOfStandIn(_ table: TableDescriptor) throws -> TableDescriptor {
+  package func withStatementTriggersOfLogicalTable(_ table: TableDescriptor) throws -> TableDescriptor {
     guard table.isGeneratedPartition else { return table }
-    let root = standIn(for: table)
+    let root = logicalTable(of: table)
     var triggers = table.triggers
     for var trigger in root.triggers where !trigger.isForEachRow {
       trigger.columns = try table.columnIDs(trigger.columns, of: root)
@@ -34,8 +34,8 @@ extension StoredCatalog {
     return result
   }
 
-  /// Returns the index that stands for one of `table` in messages: for a generated partition, the distributed table's original.
-  package func standIn(for index: IndexDescriptor, of table: TableDescriptor) -> IndexDescriptor {
+  /// Returns the index that messages name for one of `table`: for a generated partition, the distributed table's original.
+  package func logicalIndex(for index: IndexDescriptor, of table: TableDescriptor) -> IndexDescriptor {
     guard table.isGeneratedPartition else { return index }
     var found = index
     for level in ancestors(of: table) {
@@ -46,8 +46,8 @@ extension StoredCatalog {
     return found
   }
 
-  /// Like `standIn(for:of:)` for an index.
-  package func standIn(for key: ForeignKeyDescriptor, of table: TableDescriptor) -> ForeignKeyDescriptor {
+  /// Like `logicalIndex(for:of:)`, for a foreign key.
+  package func logicalKey(for key: ForeignKeyDescriptor, of table: TableDescriptor) -> ForeignKeyDescriptor {
     guard table.isGeneratedPartition else { return key }
     var found = key
     for level in ancestors(of: table) {
@@ -64,7 +64,7 @@ extension SQLError {
   package static func generatedPartition(_ partition: TableDescriptor, cannot action: String, in catalog: StoredCatalog)
     -> SQLError
   {
-    let name = catalog.standIn(for: partition).name
+    let name = catalog.logicalTable(of: partition).name
     return SQLError(
       .wrongObjectType, "cannot \(action) \"\(partition.name)\", which is a partition of distributed table \"\(name)\"",
       hint: "Use table \"\(name)\" itself. fs_undistribute removes its partitions.")

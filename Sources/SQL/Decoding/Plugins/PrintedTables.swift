@@ -59,7 +59,7 @@ final class PrintedTables<Printed> {
     statement.charge(work: Self.columnWork * changed.columns.count)
     let names = NameResolver(
       intermediateCatalog ?? transaction.catalog, database: statement.database.name, searchPath: searchPath)
-    let table = names.catalog.stored.standIn(for: changed)
+    let table = names.catalog.stored.logicalTable(of: changed)
     let found: Printed? = table.isPublishable ? try prepare(table, names) : nil
     if found != nil {
       let read = Requirement(

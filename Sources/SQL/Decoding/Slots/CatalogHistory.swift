@@ -196,7 +196,7 @@ extension CatalogHistory.Effects {
   fileprivate mutating func addDistributedTables(in catalog: StoredCatalog) {
     var known = Set(truncated.map { $0.table.oid })
     for truncation in truncated where !truncation.isVisible {
-      let table = catalog.standIn(for: truncation.table)
+      let table = catalog.logicalTable(of: truncation.table)
       guard known.insert(table.oid).inserted else { continue }
       truncated.append(DecodedTruncation(table: table, options: truncation.options))
     }

@@ -234,7 +234,7 @@ final class TransactionDecoder {
     return intermediate?.layout(of: change) ?? committed
   }
 
-  private func isPublishable(_ table: TableDescriptor) -> Bool { catalog.stored.standIn(for: table).isPublishable }
+  private func isPublishable(_ table: TableDescriptor) -> Bool { catalog.stored.logicalTable(of: table).isPublishable }
 
   private func event(_ message: ChangeRecord.Message, at lsn: LogSequenceNumber) -> DecodedEvent {
     .message(

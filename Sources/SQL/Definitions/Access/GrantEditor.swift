@@ -49,7 +49,7 @@ struct GrantEditor {
     case .relations:
       session.notices.add(
         "no privileges \(grant.isGrant ? "were granted" : "could be revoked") for \"\(partition.name)\", which has those of "
-          + "distributed table \"\(catalog.standIn(for: partition).name)\"",
+          + "distributed table \"\(catalog.logicalTable(of: partition).name)\"",
         grant.isGrant ? .privilegeNotGranted : .privilegeNotRevoked, severity: .warning)
       return true
     case .contents: return true

@@ -29,7 +29,7 @@ struct DistributionReaction: CatalogReaction {
   /// Throws 42809 if some tables include a generated partition, but not the table that stands for it.
   func checkHasWholeTables(_ oids: [OID], to action: String) throws {
     for partition in oids.compactMap({ catalog.table($0) }) where partition.isGeneratedPartition {
-      guard !oids.contains(catalog.standIn(for: partition).oid) else { continue }
+      guard !oids.contains(catalog.logicalTable(of: partition).oid) else { continue }
       throw SQLError.generatedPartition(partition, cannot: action, in: catalog)
     }
   }
@@ -46,7 +46,7 @@ struct DistributionReaction: CatalogReaction {
   }
 
   private func forbiddenAction(leadingTo new: TableDescriptor, from old: TableDescriptor) -> String? {
-    let table = catalog.standIn(for: new)
+    let table = catalog.logicalTable(of: new)
     if new.owner != old.owner, new.owner != table.owner { return "change the owner of" }
     if new.schema != old.schema, new.schema != table.schema { return "move" }
     if new.rowSecurity.revision != old.rowSecurity.revision,

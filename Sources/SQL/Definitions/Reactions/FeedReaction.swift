@@ -72,7 +72,7 @@ struct FeedReaction: CatalogReaction {
       if exists, movements.keepsRows(of: table.oid) { retired.isContinued = true }
       if !exists, table.isPartitioned { retired.leaves = movements.leaves(ofDropped: table.oid) }
       if table.isGeneratedPartition {
-        retired.standIn = movements.formerAncestors(of: table).first { !$0.isGeneratedPartition }?.oid
+        retired.logicalTable = movements.formerAncestors(of: table).first { !$0.isGeneratedPartition }?.oid
       }
     }
     guard table.hasNamedStorage else {

@@ -13,7 +13,7 @@ import FSTables
 struct ExpiredRows {
   private let table: TableDescriptor
   /// The table whose policies apply.
-  private let standIn: TableDescriptor
+  private let logicalTable: TableDescriptor
   private let position: Int
   /// In microseconds since 2000.
   private let lastDueValue: Int64
@@ -33,9 +33,10 @@ struct ExpiredRows {
   ) throws {
     let rows = try RowTableWriter(table, statement)
     let binder = Binder(statement, names: statement.cachedNames)
-    let triggerRules = try binder.triggers(of: transaction.stored.withStatementTriggersOfStandIn(table), for: [.delete])
+    let triggerRules = try binder.triggers(
+      of: transaction.stored.withStatementTriggersOfLogicalTable(table), for: [.delete])
     self.table = table
-    standIn = transaction.stored.standIn(for: table)
+    logicalTable = transaction.stored.logicalTable(of: table)
     lastDueValue = rule.lastDueValue(at: time.microseconds)
     self.statement = statement
     self.transaction = transaction
@@ -81,7 +82,7 @@ struct ExpiredRows {
     let values = try layout.decodeInline(key: key, row: stored)
     guard isDue(values[position]),
       try restrictions.violation(
-        by: KeyedRow(key: key, row: stored), of: standIn, in: layout, for: .delete, from: .lockedRow) == nil
+        by: KeyedRow(key: key, row: stored), of: logicalTable, in: layout, for: .delete, from: .lockedRow) == nil
     else { return nil }
     var change = try rows.writer.change(key: key, stored: stored, from: values, to: nil, rows.context.writes)
     guard let triggers else { return try rows.writer.prepare(change, checking: rows.checker, rows.largeValues) }

@@ -69,7 +69,7 @@ package struct ExpiryPoll {
           result.report(paused, named: name(of: paused, in: catalog, database), in: database, as: stop)
           continue
         }
-        let name = self.name(of: catalog.standIn(for: table), in: catalog, database)
+        let name = self.name(of: catalog.logicalTable(of: table), in: catalog, database)
         let role = deletingRole(of: table, in: catalog, &policy)
         for rule in catalog.expiryRules(of: table) {
           let target = ExpiryTarget(database: database, table: table.oid, column: rule.column)

@@ -137,7 +137,7 @@ package final class ExpiryWorker {
       throw SQLError(.insufficientPrivilege, "partition \"\(table.name)\" and its parent have unrelated owners")
     }
     guard acting.owner == result.progress.role else { throw TargetChanged() }
-    let guarded = transaction.stored.standIn(for: acting)
+    let guarded = transaction.stored.logicalTable(of: acting)
     try access.authorize([Requirement(object: access.securable(.table(guarded)), privileges: .delete)])
     return (table, index, rule)
   }

@@ -34,8 +34,8 @@ struct FeedSource {
   let catalog: StoredCatalog
   /// Whether an online rewrite has replaced the storage, and the table has the same rows in its new one.
   var isContinued = false
-  /// For a generated partition: the table that stands for it.
-  var standIn: OID?
+  /// For a generated partition: its distributed table.
+  var logicalTable: OID?
 
   var scope: TableScope { TableScope(database, schema: schemaName) }
 }
@@ -139,7 +139,7 @@ final class FeedSources {
   /// Returns the table whose name, columns, privileges and policies apply to the rows of a stored table. Throws `cursor-too-old`.
   func shown(_ stored: Table) throws -> FeedSource? {
     guard let source = try followed(stored) else { return nil }
-    return try source.standIn.map { try latestSource(of: $0, in: source.database) } ?? source
+    return try source.logicalTable.map { try latestSource(of: $0, in: source.database) } ?? source
   }
 
   /// Returns a table with its present or its last storage. Throws `cursor-too-old` if its definition is gone.
@@ -248,7 +248,7 @@ final class FeedSources {
       table: try RowTable(table, call.statement), database: transaction.database,
       schemaName: transaction.catalog.schema(table.schema)?.name ?? "", gate: call.gate(of: table),
       end: droppedAt.map { .dropped(at: $0) }, start: start, catalog: transaction.stored,
-      standIn: table.isGeneratedPartition ? transaction.stored.standIn(for: table).oid : nil)
+      logicalTable: table.isGeneratedPartition ? transaction.stored.logicalTable(of: table).oid : nil)
   }
 
   private func retiredSource(_ storage: String, id: OID, _ transaction: SQLTransaction) throws -> FeedSource? {
@@ -264,14 +264,15 @@ final class FeedSources {
     var withoutList = table
     withoutList.typedStorage = nil
     // A generated partition that ends before its table has only passed its rows on.
-    let hasStandIn = retired.standIn.flatMap(transaction.stored.table) != nil
+    let hasLogicalTable = retired.logicalTable.flatMap(transaction.stored.table) != nil
     let restoredAt = StorageName.isRestored(storage) ? retired.claimedAt.map { Timestamp($0) } : nil
     return FeedSource(
       table: try RowTable(table, call.statement), database: transaction.database, schemaName: retired.schemaName,
       gate: call.gate(of: current ?? withoutList),
-      end: hasStandIn || retired.isReplaced ?? (current != nil) ? .replaced(at: retiredAt) : .dropped(at: retiredAt),
+      end: hasLogicalTable || retired.isReplaced ?? (current != nil)
+        ? .replaced(at: retiredAt) : .dropped(at: retiredAt),
       start: table.copiedStorage == nil ? restoredAt : try start(of: retired, transaction), catalog: transaction.stored,
-      isContinued: retired.isContinued == true, standIn: retired.standIn)
+      isContinued: retired.isContinued == true, logicalTable: retired.logicalTable)
   }
 }
 

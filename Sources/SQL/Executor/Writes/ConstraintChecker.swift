@@ -75,7 +75,7 @@ package final class ConstraintChecker {
     return (checks, rows)
   }
 
-  private var tableName: String { context.environment.catalog.stored.standIn(for: rules.table).name }
+  private var tableName: String { context.environment.catalog.stored.logicalTable(of: rules.table).name }
 
   private func nullViolation(_ row: [Datum], at position: Int, isExisting: Bool) throws -> SQLError {
     let column = rules.table.columns[position].name

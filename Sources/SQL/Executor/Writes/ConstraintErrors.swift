@@ -31,7 +31,7 @@ extension TableDescriptor {
   func duplicate(_ values: [Datum], in index: IndexDescriptor?, _ environment: any ExecutionEnvironment)
     throws -> SQLError
   {
-    let name = index.map { environment.catalog.stored.standIn(for: $0, of: self).name }
+    let name = index.map { environment.catalog.stored.logicalIndex(for: $0, of: self).name }
     var error = SQLError(
       .uniqueViolation, "duplicate key value violates unique constraint \"\(name ?? "")\"",
       detail: "\(try describeKey(values, in: index, environment)) already exists.")
@@ -71,7 +71,7 @@ extension SQLError {
   /// Adds the fields that identify a table, or the one that stands for it. Removes the detail unless the current role may see that
   /// table's values.
   package func naming(_ changed: TableDescriptor, _ environment: any ExecutionEnvironment) -> SQLError {
-    let table = environment.catalog.stored.standIn(for: changed)
+    let table = environment.catalog.stored.logicalTable(of: changed)
     var error = self
     error.table = table.name
     error.schema = environment.catalog.schema(table.schema)?.name

@@ -96,7 +96,7 @@ extension Binder {
   /// Adds the table's triggers and generated columns.
   func plan(_ original: Modification, _ input: Plan, assignments: [Syntax.Assignment] = []) throws -> Plan {
     var change = original
-    var table = try names.catalog.stored.withStatementTriggersOfStandIn(change.table)
+    var table = try names.catalog.stored.withStatementTriggersOfLogicalTable(change.table)
     if let unpublishable = change.rules.unpublishable, change.viewEvent == nil, purpose == .execution,
       security.appliesPolicies
     {

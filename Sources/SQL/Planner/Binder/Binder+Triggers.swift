@@ -14,7 +14,7 @@ extension Binder {
     let hasConditions = table.triggers.contains { $0.condition != nil }
     let rows = hasConditions ? triggerScope(for: table, isStored: true) : (scope: Scope(), old: [], new: [])
     let updated = assigned.map(table.updatedColumns)
-    let shown = names.catalog.stored.standIn(for: table)
+    let shown = names.catalog.stored.logicalTable(of: table)
     let schema = names.catalog.schema(shown.schema)?.name ?? ""
     var list: [TriggerRules.Rule] = []
     for trigger in table.triggers where trigger.mode != .disabled {

@@ -238,7 +238,7 @@ package final class Binder {
     if case .system(let table) = relation, !table.isRestricted || !isInView { return }
     if view == nil { requirements += resolver.usage(ofSchemaOf: relation, in: context.database) }
     if case .table(let table) = relation, table.isGeneratedPartition {
-      return need(privileges, onStandInOf: table)
+      return need(privileges, onLogicalTableOf: table)
     }
     requirements.append(
       Requirement(
@@ -246,8 +246,8 @@ package final class Binder {
   }
 
   /// A generated partition has neither grants nor policies. Naming one needs the privileges on all rows and columns of its table.
-  private func need(_ privileges: Privileges, onStandInOf partition: TableDescriptor) {
-    let table = names.catalog.stored.standIn(for: partition)
+  private func need(_ privileges: Privileges, onLogicalTableOf partition: TableDescriptor) {
+    let table = names.catalog.stored.logicalTable(of: partition)
     var requirement = Requirement(
       object: Securable(.table(table), in: context.database), privileges: privileges, role: checkedRole)
     if security.appliesPolicies { requirement.unfilteredTable = table }

@@ -39,7 +39,7 @@ package final class SessionAccess {
   /// Returns the object whose privileges apply to a relation. It differs from `securable(_:)` for a generated partition.
   package func securable(guarding relation: Relation, _ catalog: CatalogSnapshot) -> Securable {
     guard case .table(let table) = relation, table.isGeneratedPartition else { return securable(relation) }
-    return securable(.table(catalog.stored.standIn(for: table)))
+    return securable(.table(catalog.stored.logicalTable(of: table)))
   }
 
   /// Whether nothing has to be checked.
@@ -61,7 +61,7 @@ package final class SessionAccess {
   ///
   /// The action of a foreign key acts as the table's owner, but its errors go to the role that has caused it. Both count.
   func mayShowValues(of changed: TableDescriptor) throws -> Bool {
-    let table = session.currentTransaction?.stored.standIn(for: changed) ?? changed
+    let table = session.currentTransaction?.stored.logicalTable(of: changed) ?? changed
     var requirement = Requirement(object: securable(.table(table)), privileges: .select)
     requirement.unfilteredTable = table
     return try sequence(first: statements.current, next: { $0.cause }).map { $0.actingOwner }.allSatisfy { role in

@@ -55,7 +55,7 @@ package struct StorageCopies {
     var seen: Set<OID> = []
     for oid in copies.compactMap({ $0.table }) where changed.contains(oid) {
       guard let partition = catalog.table(oid), partition.isGeneratedPartition else { continue }
-      let table = catalog.standIn(for: partition)
+      let table = catalog.logicalTable(of: partition)
       guard seen.insert(table.oid).inserted else { continue }
       let leaves: [OID] = catalog.leaves(of: table).map { $0.oid }
       guard leaves.allSatisfy({ copiedRows[$0] != nil }) else {

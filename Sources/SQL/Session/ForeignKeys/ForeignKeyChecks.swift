@@ -541,8 +541,8 @@ extension ForeignKeyDescriptor {
     -> SQLError
   {
     let catalog = session.transaction.stored
-    let table = catalog.standIn(for: changed)
-    let name = catalog.standIn(for: self, of: changed).name
+    let table = catalog.logicalTable(of: changed)
+    let name = catalog.logicalKey(for: self, of: changed).name
     var error = SQLError(
       .foreignKeyViolation,
       message ?? "insert or update on table \"\(table.name)\" violates foreign key constraint \"\(name)\"",

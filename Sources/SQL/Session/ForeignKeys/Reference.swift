@@ -491,7 +491,7 @@ package final class Reference {
   }
 
   private func stillReferenced(_ values: [Datum]) throws -> SQLError {
-    let parentName = session.transaction.stored.standIn(for: parent).name
+    let parentName = session.transaction.stored.logicalTable(of: parent).name
     var error = key.violation(
       in: child,
       nil,

@@ -72,7 +72,7 @@ package struct PastRows {
   // MARK: - Rights
 
   private func authorize() throws {
-    let table = catalog.stored.standIn(for: self.table)
+    let table = catalog.stored.logicalTable(of: self.table)
     let columns = UsedColumns()
     columns.selected = Set(table.columns.map(\.id))
     var whole = Requirement(object: access.securable(.table(table)), privileges: .select, columns: columns)
@@ -89,7 +89,7 @@ package struct PastRows {
       throw SQLError(.objectNotInPrerequisiteState, "table \"\(table.name)\" did not exist at that time")
     }
     let user = access.principal(in: try access.policy())
-    try PastAccess.checkUnrestricted(past.standIn(for: old), for: user, in: database)
+    try PastAccess.checkUnrestricted(past.logicalTable(of: old), for: user, in: database)
     let retention = try node.readRetention()
     let members = Dictionary(([table] + catalog.stored.tables(below: table)).map { ($0.oid, $0) }) { first, _ in first }
     return try ([old] + past.tables(below: old)).filter { !$0.isPartitioned }.map { member in

@@ -104,7 +104,7 @@ package struct RecordedChanges {
     let catalog = try node.autonomously { try CatalogReader(table, in: $0, node).loadCommitted(database) }
     let tables = CatalogSnapshot(stored: catalog, directory: nil, hidden: [], context: statement).tables
     var keys: [[UInt8]] = []
-    for written in tables where catalog.standIn(for: written).isPublishable {
+    for written in tables where catalog.logicalTable(of: written).isPublishable {
       keys.append(table.key(.object(written.oid)))
       if let stored = node.directory.schemaKeyTable(named: written.storage) {
         keys.append(SchemaEpoch.schemaKey(of: stored))

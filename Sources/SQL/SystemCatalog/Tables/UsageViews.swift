@@ -149,7 +149,7 @@ struct UsageViews {
     let principal = try view.principal
     var rows: [Row] = []
     for table in view.sources.tables {
-      let guarded = view.catalog.stored.standIn(for: table)
+      let guarded = view.catalog.stored.logicalTable(of: table)
       guard principal.policies(of: guarded, in: view.identity.database.oid) == nil else { continue }
       let object = view.access.securable(.table(table))
       guard let statistics = view.catalog.stored.statistics(of: table.oid), statistics.rows > 0 else { continue }

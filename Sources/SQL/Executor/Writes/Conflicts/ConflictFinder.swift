@@ -253,7 +253,7 @@ package struct ConflictFinder {
     let own = try table.describeKey(conflict.values, in: descriptor, environment)
     let other = try table.describeKey(conflict.otherValues, in: descriptor, environment).dropFirst("Key ".count)
     let problem = isExisting ? "could not create" : "conflicting key value violates"
-    let name = environment.catalog.stored.standIn(for: descriptor, of: table).name
+    let name = environment.catalog.stored.logicalIndex(for: descriptor, of: table).name
     var error = SQLError(
       .exclusionViolation, "\(problem) exclusion constraint \"\(name)\"",
       detail: "\(own) conflicts with \(isExisting ? "key" : "existing key") \(other).")
