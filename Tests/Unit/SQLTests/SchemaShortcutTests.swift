@@ -87,12 +87,39 @@ import Testing
   }
 
   @Test(arguments: [(false, [100, 100, 100, 100, 100, 100]), (true, [200, 400, 800, 800, 600, 450])])
-  func locksGrowOnlyWhileRoundTripsDominate(growsLocks: Bool, expected: [Int]) {
-    var pace = BackfillPace(loadSizes: 200...800, onlyLocks: true, growsLocks: growsLocks)
+  func locksGrowOnlyWhileRoundTripsDominate(amortizes: Bool, expected: [Int]) {
+    var pace = BackfillPace(loadSizes: 200...800, onlyLocks: true, amortizesRoundTrips: amortizes)
     let durations: [UInt64] = [80, 90, 110, 150, 160, 200]
     for (milliseconds, rows) in zip(durations, expected) {
       pace.noteSuccess(after: .milliseconds(milliseconds))
       #expect(pace.next == .lock(rows: rows))
+    }
+  }
+
+  @Test(arguments: [(false, [200, 200, 200, 200]), (true, [400, 800, 1_600, 1_200])])
+  func slowLoadsGrowOnlyWhileRoundTripsDominate(amortizes: Bool, expected: [Int]) {
+    var pace = BackfillPace(loadSizes: 200...6_400, onlyLocks: false, amortizesRoundTrips: amortizes)
+    let durations: [UInt64] = [300, 350, 500, 700]
+    for (milliseconds, rows) in zip(durations, expected) {
+      pace.noteSuccess(after: .milliseconds(milliseconds))
+      #expect(pace.next == .load(rows: rows))
+    }
+  }
+
+  @Test func oneQuickLoadDoesNotStopTheGrowth() {
+    var pace = BackfillPace(loadSizes: 200...6_400, onlyLocks: false, amortizesRoundTrips: true)
+    let durations: [UInt64] = [300, 20, 300]
+    for milliseconds in durations { pace.noteSuccess(after: .milliseconds(milliseconds)) }
+    #expect(pace.next == .load(rows: 1_600))
+  }
+
+  @Test func aLoadReturnsSlowlyToTheSizeThatHasFailed() {
+    var pace = BackfillPace(loadSizes: 200...3_200, onlyLocks: false)
+    for _ in 0..<4 { pace.noteSuccess(after: .zero) }
+    pace.noteFailure()
+    for rows in [800, 1_600, 2_025, 2_278, 2_562, 2_882, 3_200, 3_200] {
+      #expect(pace.next == .load(rows: rows))
+      pace.noteSuccess(after: .zero)
     }
   }
 

@@ -288,11 +288,14 @@ extension BackfillPace {
   /// Creates the pace for the rows of a table. A load commits in two phases, which does not pay for a small table.
   ///
   /// - Parameter hasInvertedIndex: Whether a row has many entries.
-  /// - Parameter growsLocks: See the other initializer.
-  init(for layout: TableLayout, hasInvertedIndex: Bool, growsLocks: Bool = false, _ session: SessionState) throws {
+  /// - Parameter amortizesRoundTrips: See the other initializer.
+  init(for layout: TableLayout, hasInvertedIndex: Bool, amortizesRoundTrips: Bool = false, _ session: SessionState)
+    throws
+  {
     let least = min(session.statement.loadSettings.rowsMin, LoadSettings().rowsMin)
     let page = try session.transaction.storage.execute([.scan(layout.wholeRange, limit: 3 * least, .never)])[0].page
     self.init(
-      loadSizes: least...(hasInvertedIndex ? 4 : 32) * least, onlyLocks: page.rest == nil, growsLocks: growsLocks)
+      loadSizes: least...(hasInvertedIndex ? 4 : 32) * least, onlyLocks: page.rest == nil,
+      amortizesRoundTrips: amortizesRoundTrips)
   }
 }

@@ -54,7 +54,8 @@ package struct RewriteCopier {
     let table = try table(source)
     let hasInvertedIndex = table.destinationIndexes.contains { $0.method.isInverted }
     return try BackfillPace(
-      for: transaction.layout(of: table), hasInvertedIndex: hasInvertedIndex, growsLocks: !hasInvertedIndex, session)
+      for: transaction.layout(of: table), hasInvertedIndex: hasInvertedIndex, amortizesRoundTrips: !hasInvertedIndex,
+      session)
   }
 
   /// Copies the next rows. Nil stands for the start of the source. An error about a row's values names the row.
