@@ -21,7 +21,7 @@ package struct MirrorCopier {
   ///
   /// An error can be due to a concurrent change, and names no row.
   package func load(_ rows: [KeyedRow]) throws {
-    let load = MirrorLoad(converter, context)
+    let load = MirrorLoad(converter, alwaysSendsRuns: true, context)
     let reader = LargeValueReader()
     var unchecked: [TableMirror.UncheckedRow] = []
     for start in stride(from: 0, to: rows.count, by: Batch.sizeMax) {

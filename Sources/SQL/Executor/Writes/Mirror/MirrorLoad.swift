@@ -25,10 +25,14 @@ final class MirrorLoad {
   /// Never iterated.
   private var numbers: [TableID: Int] = [:]
 
-  init(_ converter: RowConverter, _ context: ExecutionContext) {
+  /// With `alwaysSendsRuns`, not even a few rows are locked. `lock_timeout` then limits only a wait for another transaction, and not
+  /// the time of a request.
+  init(_ converter: RowConverter, alwaysSendsRuns: Bool = false, _ context: ExecutionContext) {
     self.converter = converter
     self.context = context
-    load = BulkLoad(areUnique: [], context.environment, context)
+    let environment = context.environment
+    load =
+      alwaysSendsRuns ? BulkLoad(forChangesIn: environment, context) : BulkLoad(areUnique: [], environment, context)
   }
 
   /// Adds a new row of a statement.
