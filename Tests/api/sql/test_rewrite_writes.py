@@ -357,6 +357,16 @@ class Concurrency(Case):
         finished.result()
         self.assertEqual(self.rows("select k, v from raced where k between 4 and 7 order by k"), [(4, 4), (5, -5), (7, 7)])
 
+    def test_the_copy_does_not_wait_for_a_locked_row_that_has_a_copy(self):
+        self.create("hot")
+        job = Job(self.admin, "fs_distribute('{hot:k}', groups => 2)")
+        self.writer.execute("update hot set v = 50 where k = 5")
+        with self.writer.transaction():
+            self.writer.execute("update hot set v = v + 1 where k = 5")
+            self.threads.submit(job.copy_all).result(timeout=120)
+        job.resume()
+        self.assertEqual(self.rows("select k, v from hot where k between 4 and 6 order by k"), [(4, 4), (5, 51), (6, 6)])
+
     def test_a_writer_of_several_rows_never_fails_beside_the_copy(self):
         self.create("busy", 3 * ROWS)
         expected = {key: key for key in range(1, 3 * ROWS + 1)}

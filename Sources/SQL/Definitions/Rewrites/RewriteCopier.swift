@@ -13,7 +13,7 @@ import FSTables
 /// a `ConcurrentIndexBuild`, between which `BackfillPace` chooses:
 ///
 /// - A *load* reads rows at a snapshot, and its commit validates their range. No error of a load is final.
-/// - The other method locks the rows. Its errors are final, except for 55P03.
+/// - The other method locks the rows that have no copy. Its errors are final, except for 55P03.
 ///
 /// Either way, a step commits only if its rows are still the latest. It therefore never overwrites a newer copy, or revives a deleted row.
 package struct RewriteCopier {
@@ -74,7 +74,7 @@ package struct RewriteCopier {
       try locks.waitingBriefly { try asOwner(of: table) { try copier.load(page.rows) } }
     case .lock(let count):
       page = try read(layout, from: start, rowsMax: count, .never)
-      let rows = try lock(page.rows)
+      let rows = try lock(asOwner(of: table) { try rowsToLock(among: page.rows, copier) })
       func copyRows() throws {
         try asOwner(of: table) { try copier.copy(locked: rows, waitMilliseconds: BackfillLocks.briefMilliseconds) }
       }
@@ -118,7 +118,7 @@ package struct RewriteCopier {
     return table
   }
 
-  private func asOwner(of table: TableDescriptor, _ body: () throws -> Void) throws {
+  private func asOwner<Result>(of table: TableDescriptor, _ body: () throws -> Result) throws -> Result {
     try session.authority.building(table.destinationIndexes, of: table, checks: table.destinationChecks, body)
   }
 
@@ -149,6 +149,14 @@ package struct RewriteCopier {
       if PlantedBug.rewriteCopyOverwrites.isPlanted || PlantedBug.rewriteCopyRevives.isPlanted { return .never }
     #endif
     return .always
+  }
+
+  /// The rows that writers change most often are also those that they hold most often. But such a row soon has a copy, which stays current.
+  private func rowsToLock(among rows: [KeyedRow], _ copier: MirrorCopier) throws -> [KeyedRow] {
+    #if PLANTED_BUGS
+      if PlantedBug.rewriteCopyOverwrites.isPlanted || PlantedBug.rewriteCopyRevives.isPlanted { return rows }
+    #endif
+    return try copier.rowsWithoutCopy(among: rows)
   }
 
   private func lock(_ rows: [KeyedRow]) throws -> [KeyedRow] {

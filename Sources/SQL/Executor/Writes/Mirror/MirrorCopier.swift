@@ -46,6 +46,34 @@ package struct MirrorCopier {
     try checkConflicts(of: unchecked)
   }
 
+  /// Returns those rows of the snapshot that have no copy there. That includes a row that cannot be converted.
+  package func rowsWithoutCopy(among rows: [KeyedRow]) throws -> [KeyedRow] {
+    let reader = LargeValueReader()
+    var places: [MirrorPlace?] = []
+    for stored in rows {
+      try context.environment.checkInterruptOccasionally()
+      places.append(try placeIfPossible(stored, reader))
+      reader.release()
+    }
+    let keys: [[UInt8]] = places.compactMap { $0?.witnessKey }
+    var witnesses = try context.environment.storage.get(keys)[...]
+    var found: [KeyedRow] = []
+    for (stored, place) in zip(rows, places) {
+      if let place, place.isOwn(witness: witnesses.removeFirst()) { continue }
+      found.append(stored)
+    }
+    return found
+  }
+
+  private func placeIfPossible(_ stored: KeyedRow, _ reader: LargeValueReader) throws -> MirrorPlace? {
+    do {
+      var row = try converter.row(stored, from: .snapshot)
+      return try converter.place(of: &row, reader)
+    } catch let error as SQLError where error.rejectsValue {
+      return nil
+    }
+  }
+
   /// Copies the latest versions of rows that the transaction has locked. An error about a row's values names that row.
   ///
   /// Throws 55P03 after waiting this long for a row or an entry. Only `lock_timeout` limits the waits of a check for conflicts.
