@@ -9,8 +9,8 @@ import FSTables
 
 /// Copies the existing rows of a table to its `RewriteTarget`, and compares the result (Docs/Internals/Mirrored-writes.md).
 ///
-/// Each call is one step, and needs a transaction of its own at read committed. A step can be repeated. The copy has the two methods of
-/// a `ConcurrentIndexBuild`, between which `BackfillPace` chooses:
+/// Each call is one step at read committed, and can be repeated. A step of the copy needs a transaction of its own. It has the two methods
+/// of a `ConcurrentIndexBuild`, between which `BackfillPace` chooses:
 ///
 /// - A *load* reads rows at a snapshot, and its commit validates their range. No error of a load is final.
 /// - The other method locks the rows that have no copy. Its errors are final, except for 55P03.
@@ -30,6 +30,8 @@ package struct RewriteCopier {
     /// the destinations.
     package var rows: Int
     package var bytes: Int
+    /// The rows or entries that the step has read, in any part.
+    package var scannedRows: Int
     /// Nil if this source is done.
     package var next: Position?
   }
@@ -85,7 +87,9 @@ package struct RewriteCopier {
         try copyRows()
       }
     }
-    return Step(rows: page.rows.count, bytes: page.bytes, next: page.rest.map { Position($0, inPart: 0) })
+    return Step(
+      rows: page.rows.count, bytes: page.bytes, scannedRows: page.rows.count,
+      next: page.rest.map { Position($0, inPart: 0) })
   }
 
   /// Compares the next rows of the source with their copies, and afterwards those of the destinations with their sources. All sources of
@@ -106,8 +110,8 @@ package struct RewriteCopier {
     }
     let nextPart = start.part + 1 < parts.count ? Position(part: start.part + 1) : nil
     let next = page.rest.map { Position($0, inPart: start.part) } ?? nextPart
-    guard case .source = part else { return Step(rows: 0, bytes: 0, next: next) }
-    return Step(rows: page.rows.count, bytes: page.bytes, next: next)
+    guard case .source = part else { return Step(rows: 0, bytes: 0, scannedRows: page.rows.count, next: next) }
+    return Step(rows: page.rows.count, bytes: page.bytes, scannedRows: page.rows.count, next: next)
   }
 
   private func table(_ oid: OID) throws -> TableDescriptor {

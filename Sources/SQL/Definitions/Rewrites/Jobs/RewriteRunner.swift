@@ -69,6 +69,8 @@ package final class RewriteRunner {
   private static let firstRowsMax: Int64 = 16
   private static let comparedRowsMax: Int64 = 8_192
   private static let comparedBytesMax: Int64 = 8 << 20
+  /// Comparing a stored table counts as at least this many rows.
+  private static let comparedPartRowsMin = 512
   /// A role's defaults for its own statements must not end a job.
   private static let ignoredDefaults = ["statement_timeout", "default_transaction_isolation"]
   private static let transientStates: [SQLState] = [
@@ -159,8 +161,7 @@ package final class RewriteRunner {
     case .start: return try start(job)
     case .copy, .compare:
       guard job.completedSources < sources.count else { return try beginNextPhase(of: job) }
-      let source = sources[job.completedSources]
-      return try job.phase == .copy ? copy(source, for: job) : compare(source, for: job)
+      return try job.phase == .copy ? copy(sources[job.completedSources], for: job) : compare(sources, for: job)
     case .exchange: return try exchangeTables(job)
     }
   }
@@ -318,14 +319,21 @@ package final class RewriteRunner {
   /// The average size of the copied rows, and at least 1.
   private static func rowBytes(of job: RewriteJob) -> Int64 { max(job.bytesCopied / max(job.rowsCopied, 1), 1) }
 
-  private func compare(_ source: TableDescriptor, for job: RewriteJob) throws -> RewriteJob {
+  /// Several small stored tables share a transaction.
+  private func compare(_ sources: [TableDescriptor], for job: RewriteJob) throws -> RewriteJob {
     let rowsMax = Int(max(min(Self.comparedRowsMax, Self.comparedBytesMax / Self.rowBytes(of: job)), 1))
-    return try holding(job) {
-      let done = try RewriteCopier(session).compare(source.oid, from: position(of: job), rowsMax: rowsMax)
-      return try save(job) { next in
+    return try holding(job) { () -> RewriteJob in
+      let copier = RewriteCopier(session)
+      var next = job
+      var remainingRows = rowsMax
+      while remainingRows > 0, next.completedSources < sources.count {
+        let source = sources[next.completedSources]
+        let done = try copier.compare(source.oid, from: position(of: next), rowsMax: remainingRows)
         next.rowsCompared += Int64(done.rows)
         Self.move(&next, to: done.next)
+        remainingRows -= max(done.scannedRows, Self.comparedPartRowsMin)
       }
+      return try save(next) { _ in }
     }
   }
 
