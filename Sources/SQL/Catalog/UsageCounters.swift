@@ -19,10 +19,6 @@ package final class UsageCounters: Sendable {
 
   package var transactions: Int { commits.load(ordering: .relaxed) &+ rollbacks.load(ordering: .relaxed) }
 
-  package var changedRowCount: Int {
-    inserts.load(ordering: .relaxed) &+ updates.load(ordering: .relaxed) &+ deletes.load(ordering: .relaxed)
-  }
-
   /// `time` is in microseconds since 2000.
   package func noteAnalysis(at time: Int64, isAutomatic: Bool) {
     if isAutomatic {

@@ -9,6 +9,12 @@ package struct BackfillPace: Sendable {
   package enum Step: Equatable, Sendable {
     case load(rows: Int)
     case lock(rows: Int)
+
+    var rows: Int {
+      switch self {
+      case .load(let rows), .lock(let rows): rows
+      }
+    }
   }
 
   /// Estimates the part of a step's time that does not depend on its rows, which is that of its round trips.

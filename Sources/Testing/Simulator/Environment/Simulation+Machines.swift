@@ -157,18 +157,18 @@ extension Simulation {
     if leader(of: Node.systemShard) !== machine { counters.count(.leadersDiffer) }
   }
 
-  private static let answeredQueries: [DiagnosticRequest.Kind] = [.tableSizes, .capacity, .surveyRewrites]
+  private static let answeredQueries: [DiagnosticRequest.Kind] = [.tableSizes, .capacity, .surveyRewrites, .usage]
 
-  /// The sweeper and rewrites ask for the sizes of tables. As in a server, the answer has the replicas of all of the node's lanes.
+  /// The sweeper and rewrites ask for the sizes and the usage of tables. As in a server, the answer has the replicas of all of the node's lanes.
   ///
   /// A query that arrives before a crash or during a pause times out.
-  private func answerSizes(_ query: DiagnosticQuery, on machine: Machine) {
+  private func answer(diagnostic query: DiagnosticQuery, on machine: Machine) {
     let generation = machine.generation
     sql?.spawn(after: .zero) { [self] _ in
       guard machine.generation == generation, !isPaused(machine), machine.node != nil else { return }
-      // The other queries have no argument, and so get no rows.
-      let tables = DiagnosticRequest.numbers(in: query.argument).map { TableID($0) }
-      var rows: [[UInt8]] = []
+      let numbers: [UInt32] = query.kind == .tableSizes ? DiagnosticRequest.numbers(in: query.argument) : []
+      let tables = numbers.map { TableID($0) }
+      var rows: [[UInt8]] = query.kind == .usage ? sql?.usageRows(for: query.argument, on: machine) ?? [] : []
       for lane in lanes(of: machine) where !isPaused(lane) {
         guard let node = lane.node, node.isOpen else { continue }
         rows += node.measure(tables)
@@ -205,7 +205,7 @@ extension Simulation {
     for (id, reply) in effects.sessionReplies { sql?.deliver(reply, to: id) }
     for (id, request) in effects.sqlTableRequests { sql?.workers.run(request, id: id, on: machine) }
     for query in effects.diagnosticQueries where Self.answeredQueries.contains(query.kind) {
-      answerSizes(query, on: machine)
+      answer(diagnostic: query, on: machine)
     }
     if let failed = effects.failed {
       trace.log(now, "\(machine.id) failed: \(failed.text)")

@@ -276,6 +276,12 @@ final class SQLClients: ScriptedClient {
     return settings
   }
 
+  /// Returns the rows of the report `usage`. A process that has had no session has none.
+  func usageRows(for argument: [UInt8], on machine: Machine) -> [[UInt8]] {
+    guard let known = engines[machine.index], known.generation == machine.generation else { return [] }
+    return known.engine.monitor.usage.rows(for: argument)
+  }
+
   /// Returns the engine of the machine's current process.
   func engine(of machine: Machine) -> SQLEngine {
     if engines[machine.index]?.generation != machine.generation {

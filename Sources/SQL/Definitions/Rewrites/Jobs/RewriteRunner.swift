@@ -25,6 +25,7 @@ package final class RewriteRunner {
     fileprivate var pacedSource: OID = 0
     /// The last pause after a transient error. Zero after a success.
     fileprivate var retryPause = Nanoseconds.zero
+    fileprivate var throttle = RewriteThrottle()
     /// Set by the scheduler if the last turn has trapped. The job then fails.
     package var trap: SQLError?
 
@@ -53,6 +54,8 @@ package final class RewriteRunner {
   private var sources: [TableDescriptor]?
   /// The bytes that may be copied until the next measurement.
   private var allowedBytes = 0
+  /// The work of the current step, in rows. A step that fails counts the rows that it was meant to have.
+  private var stepRows = 0
 
   private var now: Instant { session.node.host.now }
   private var editor: RewriteEditor { RewriteEditor(session, database: ticket.database) }
@@ -62,9 +65,8 @@ package final class RewriteRunner {
   private static let stepTimeout = Nanoseconds.seconds(120)
   private static let retryPauseMin = Nanoseconds.milliseconds(10)
   private static let retryPauseMax = Nanoseconds.milliseconds(500)
-  /// A job rests between its steps while this node's clients change more rows of its tables than this.
-  private static let busyRowsPerSecond = 200.0
-  private static let restMax = Nanoseconds.milliseconds(250)
+  /// A wide row counts as one of `stepRows` for each part of this size.
+  private static let bytesPerStepRow = 256
   /// The rows of the first step, from which the job learns their size.
   private static let firstRowsMax: Int64 = 16
   private static let comparedRowsMax: Int64 = 8_192
@@ -116,8 +118,7 @@ package final class RewriteRunner {
     while job.ending == nil {
       guard now < deadline else { return outcome.hasMore = true }
       let start = now
-      let tables: [TableDescriptor] = job.phase == .copy || job.phase == .compare ? sources ?? [] : []
-      let changedRows = changedRowCount(in: tables)
+      stepRows = 0
       do {
         guard let next = try timed({ try step(job) }) else { return }
         job = next
@@ -134,22 +135,18 @@ package final class RewriteRunner {
         if latest.phase != job.phase { sources = nil }
         job = latest
       }
-      try rest(after: now - start, changedRows: changedRowCount(in: tables) &- changedRows)
+      let rest = outcome.memory.throttle.rest(after: now - start, rows: stepRows)
+      if rest > .zero { try session.timer.sleep(rest) }
     }
   }
 
-  /// The rows that this node's sessions have inserted, updated or deleted. The job's own writes do not count.
-  private func changedRowCount(in tables: [TableDescriptor]) -> Int {
-    tables.reduce(0) { (sum: Int, table: TableDescriptor) -> Int in
-      sum &+ session.node.engine.monitor.usage.counters(of: table.oid, in: ticket.database.oid).changedRowCount
-    }
-  }
-
-  /// Leaves three fifths of the time to busy clients. The job's work slows them much more than their own mirrored writes do.
-  private func rest(after work: Nanoseconds, changedRows: Int) throws {
-    let seconds = Double(work.rawValue) / 1e9
-    guard Double(changedRows) > Self.busyRowsPerSecond * seconds else { return }
-    try session.timer.sleep(min(Nanoseconds(work.rawValue * 3 / 2), Self.restMax))
+  private func sampleClients(of sources: [TableDescriptor]) throws {
+    let start = now
+    guard outcome.memory.throttle.needsSample(at: start) else { return }
+    let tables: [OID] = sources.map { $0.oid }
+    let counts = try RewriteThrottle.counts(in: tables, of: ticket.database.oid, session.node, session.notices)
+    let end = now
+    outcome.memory.throttle.note(counts, from: start, to: end)
   }
 
   /// Returns the new record, or nil if the job is paused.
@@ -161,6 +158,7 @@ package final class RewriteRunner {
     case .start: return try start(job)
     case .copy, .compare:
       guard job.completedSources < sources.count else { return try beginNextPhase(of: job) }
+      try sampleClients(of: sources)
       return try job.phase == .copy ? copy(sources[job.completedSources], for: job) : compare(sources, for: job)
     case .exchange: return try exchangeTables(job)
     }
@@ -284,7 +282,10 @@ package final class RewriteRunner {
     do {
       let next = try holding(job) { () -> RewriteJob in
         if exchange(&isRepeated, with: true), case .load = pace.next { pace.noteFailure() }
-        let done = try copier.copy(limiting(pace.next, for: job), of: source.oid, from: position(of: job))
+        let step = limiting(pace.next, for: job)
+        stepRows = step.rows
+        let done = try copier.copy(step, of: source.oid, from: position(of: job))
+        stepRows = max(done.rows, done.bytes / Self.bytesPerStepRow)
         return try save(job) { next in
           next.rowsCopied += Int64(done.rows)
           next.bytesCopied += Int64(done.bytes)
@@ -322,6 +323,7 @@ package final class RewriteRunner {
   /// Several small stored tables share a transaction.
   private func compare(_ sources: [TableDescriptor], for job: RewriteJob) throws -> RewriteJob {
     let rowsMax = Int(max(min(Self.comparedRowsMax, Self.comparedBytesMax / Self.rowBytes(of: job)), 1))
+    stepRows = Int(Self.comparedRowsMax)
     return try holding(job) { () -> RewriteJob in
       let copier = RewriteCopier(session)
       var next = job
