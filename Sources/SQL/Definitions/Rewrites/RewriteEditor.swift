@@ -38,12 +38,13 @@ package struct RewriteEditor {
     return session.transaction.stored.members(ofRewrite: job)?.allSatisfy { $0.rewrite?.job == job } == true
   }
 
-  private func change<Result>(_ body: (SchemaEditor) throws -> Result) throws -> Result {
+  /// With `isForOwnTables`, the change may concern marked tables, and must keep all foreign keys.
+  private func change<Result>(isForOwnTables: Bool = true, _ body: (SchemaEditor) throws -> Result) throws -> Result {
     defer { session.node.lockTimeoutOverride = nil }
     return try session.inOwnTransaction(on: database) {
       session.node.lockTimeoutOverride = Self.lockTimeout
       var editor = SchemaEditor(session)
-      editor.isOnlineRewrite = true
+      editor.isOnlineRewrite = isForOwnTables
       try editor.begin("ALTER TABLE")
       return try editor.changingCatalog { try body(editor) }
     }
@@ -81,7 +82,8 @@ package struct RewriteEditor {
     _ request: RewriteRequest, job: OID, confirmingBy confirm: () throws -> Void, alongside: () throws -> Void
   ) throws -> [OID] {
     if request.namedTables.contains(where: { $0 >= TableDescriptor.firstImplicitOID }) {
-      try change { editor in
+      // A registration also changes the table's dependents, which another job may have marked.
+      try change(isForOwnTables: false) { editor in
         _ = try design(request, job: job)
         try TableRegistrar(editor).registerTables(among: request.namedTables)
       }
