@@ -352,10 +352,11 @@ class Concurrency(Case):
         self.other.execute("select pg_advisory_lock(1)")
         finished = self.threads.submit(job.resume)
         database.wait(lambda: self.other.execute("select 1 from pg_locks where locktype = 'advisory' and not granted").fetchall(), "the copy waits")
-        self.writer.execute("update raced set v = -5 where k = 5; delete from raced where k = 6")
+        # The first step has already copied 16 rows.
+        self.writer.execute("update raced set v = -18 where k = 18; delete from raced where k = 19")
         self.other.execute("select pg_advisory_unlock(1)")
         finished.result()
-        self.assertEqual(self.rows("select k, v from raced where k between 4 and 7 order by k"), [(4, 4), (5, -5), (7, 7)])
+        self.assertEqual(self.rows("select k, v from raced where k between 17 and 20 order by k"), [(17, 17), (18, -18), (20, 20)])
 
     def test_the_copy_does_not_wait_for_a_locked_row_that_has_a_copy(self):
         self.create("hot")
