@@ -1,6 +1,7 @@
 """Tests concurrent index builds beside writers, and the OIDs that a session keeps (Docs/Decisions/0184)."""
 
 import concurrent.futures
+import itertools
 import random
 import unittest
 
@@ -66,6 +67,47 @@ class IndexBuilds(unittest.TestCase):
                                         "on conflict (id) do update set v = excluded.v")
             build.result()
             self.check_index(table, "v")
+
+    @marks.observes("plans")
+    def test_writers_continue_during_a_build_on_a_distributed_table(self):
+        self.create("spread")
+        self.builder.execute("call fs_distribute('{spread:id}', groups => 3)")
+        self.builder.execute("""create function gated(v integer) returns integer immutable language plpgsql set lock_timeout = 0 as $$
+            begin
+              if v = current_setting('test.gate', true)::integer then perform pg_advisory_lock(2), pg_advisory_unlock(2); end if;
+              return v;
+            end $$""")
+        # The build stops in the second of the partitions, so that one has been filled, and one has not been begun.
+        leaves = self.builder.execute("select array_agg(id order by id) from spread group by tableoid order by tableoid").fetchall()
+        self.builder.execute(f"set test.gate = {leaves[1][0][50]}")
+        expected = {key: key for key in range(1, ROWS + 1)}
+        values = itertools.count(2 * ROWS)
+
+        def move(old, new):
+            value = next(values)
+            with self.writer.transaction():
+                self.writer.execute(f"delete from spread where id = {new}")
+                moved = self.writer.execute(f"update spread set id = {new}, v = {value} where id = {old}").rowcount
+                self.writer.execute(f"insert into spread values ({old}, {value + 10**6})")
+            expected.pop(new, None)
+            expected.update({new: value} if moved else {})
+            expected[old] = value + 10**6
+
+        self.writer.execute("select pg_advisory_lock(2)")
+        build = self.threads.submit(self.builder.execute, "create index concurrently spread_by_v on spread (gated(v))")
+        waits = "select 1 from pg_locks where locktype = 'advisory' and not granted"
+        database.wait(lambda: self.writer.execute(waits).fetchall(), "the build waits")
+        for position, ((source,), (target,)) in enumerate(itertools.product(leaves, repeat=2)):
+            move(source[position], target[20 + position])
+        self.writer.execute("select pg_advisory_unlock(2)")
+        choice = random.Random(1)
+        while not build.done():
+            move(*choice.sample(range(1, ROWS), 2))
+        build.result()
+        self.writer.execute("set enable_seqscan = off")
+        query = "select id, v from spread where gated(v) > 0"
+        self.assertEqual(str(self.writer.execute("explain " + query).fetchall()).count("gated_idx"), len(leaves))
+        self.assertTrue(sorted(self.writer.execute(query).fetchall()) == sorted(expected.items()))
 
     def test_a_session_uses_its_remaining_oids_unless_another_has_taken_some(self):
         oids = []
