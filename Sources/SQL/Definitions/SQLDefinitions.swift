@@ -34,7 +34,6 @@
 // - Options/: the list of the storage parameters that have an effect.
 // - Sharding/: the storage parameters that place a table, and the choice of its colocation group.
 // - Expiry/: the storage parameter that makes rows expire.
-// - Rewrites/: online rewrites, which copy a table to new storage while its writers continue.
 // - Templates/: copies a database for CREATE DATABASE … TEMPLATE.
 // - Restore/: creates objects and roles from the catalog in a backup. `RestoreService` serves the calls of `fscluster restore`.
 // - Integrity/: compares rows with their indexes and constraints. `IntegrityService` serves the calls of `fscluster check`.
