@@ -69,7 +69,7 @@ package struct MirrorCopier {
     do {
       var row = try converter.row(stored, from: .snapshot)
       return try converter.place(of: &row, reader)
-    } catch let error as SQLError where error.rejectsValue {
+    } catch let error as SQLError where error.concernsRow {
       return nil
     }
   }
