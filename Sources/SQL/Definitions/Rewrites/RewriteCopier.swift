@@ -9,11 +9,11 @@ import FSTables
 
 /// Copies the existing rows of a table to its `RewriteTarget`, and compares the result (Docs/Internals/Mirrored-writes.md).
 ///
-/// Each call is one step, and needs a transaction of its own at read committed. A step can be repeated. The copy has the two methods of
-/// a `ConcurrentIndexBuild`, between which `BackfillPace` chooses:
+/// Each call is one step at read committed, and can be repeated. A step of the copy needs a transaction of its own. It has the two methods
+/// of a `ConcurrentIndexBuild`, between which `BackfillPace` chooses:
 ///
 /// - A *load* reads rows at a snapshot, and its commit validates their range. No error of a load is final.
-/// - The other method locks the rows. Its errors are final, except for 55P03.
+/// - The other method locks the rows that have no copy. Its errors are final, except for 55P03.
 ///
 /// Either way, a step commits only if its rows are still the latest. It therefore never overwrites a newer copy, or revives a deleted row.
 package struct RewriteCopier {
@@ -30,6 +30,8 @@ package struct RewriteCopier {
     /// the destinations.
     package var rows: Int
     package var bytes: Int
+    /// The rows or entries that the step has read, in any part.
+    package var scannedRows: Int
     /// Nil if this source is done.
     package var next: Position?
   }
@@ -54,7 +56,8 @@ package struct RewriteCopier {
     let table = try table(source)
     let hasInvertedIndex = table.destinationIndexes.contains { $0.method.isInverted }
     return try BackfillPace(
-      for: transaction.layout(of: table), hasInvertedIndex: hasInvertedIndex, growsLocks: !hasInvertedIndex, session)
+      for: transaction.layout(of: table), hasInvertedIndex: hasInvertedIndex, amortizesRoundTrips: !hasInvertedIndex,
+      session)
   }
 
   /// Copies the next rows. Nil stands for the start of the source. An error about a row's values names the row.
@@ -73,7 +76,7 @@ package struct RewriteCopier {
       try locks.waitingBriefly { try asOwner(of: table) { try copier.load(page.rows) } }
     case .lock(let count):
       page = try read(layout, from: start, rowsMax: count, .never)
-      let rows = try lock(page.rows)
+      let rows = try lock(asOwner(of: table) { try rowsToLock(among: page.rows, copier) })
       func copyRows() throws {
         try asOwner(of: table) { try copier.copy(locked: rows, waitMilliseconds: BackfillLocks.briefMilliseconds) }
       }
@@ -84,7 +87,9 @@ package struct RewriteCopier {
         try copyRows()
       }
     }
-    return Step(rows: page.rows.count, bytes: page.bytes, next: page.rest.map { Position($0, inPart: 0) })
+    return Step(
+      rows: page.rows.count, bytes: page.bytes, scannedRows: page.rows.count,
+      next: page.rest.map { Position($0, inPart: 0) })
   }
 
   /// Compares the next rows of the source with their copies, and afterwards those of the destinations with their sources. All sources of
@@ -105,8 +110,8 @@ package struct RewriteCopier {
     }
     let nextPart = start.part + 1 < parts.count ? Position(part: start.part + 1) : nil
     let next = page.rest.map { Position($0, inPart: start.part) } ?? nextPart
-    guard case .source = part else { return Step(rows: 0, bytes: 0, next: next) }
-    return Step(rows: page.rows.count, bytes: page.bytes, next: next)
+    guard case .source = part else { return Step(rows: 0, bytes: 0, scannedRows: page.rows.count, next: next) }
+    return Step(rows: page.rows.count, bytes: page.bytes, scannedRows: page.rows.count, next: next)
   }
 
   private func table(_ oid: OID) throws -> TableDescriptor {
@@ -117,7 +122,7 @@ package struct RewriteCopier {
     return table
   }
 
-  private func asOwner(of table: TableDescriptor, _ body: () throws -> Void) throws {
+  private func asOwner<Result>(of table: TableDescriptor, _ body: () throws -> Result) throws -> Result {
     try session.authority.building(table.destinationIndexes, of: table, checks: table.destinationChecks, body)
   }
 
@@ -148,6 +153,14 @@ package struct RewriteCopier {
       if PlantedBug.rewriteCopyOverwrites.isPlanted || PlantedBug.rewriteCopyRevives.isPlanted { return .never }
     #endif
     return .always
+  }
+
+  /// The rows that writers change most often are also those that they hold most often. But such a row soon has a copy, which stays current.
+  private func rowsToLock(among rows: [KeyedRow], _ copier: MirrorCopier) throws -> [KeyedRow] {
+    #if PLANTED_BUGS
+      if PlantedBug.rewriteCopyOverwrites.isPlanted || PlantedBug.rewriteCopyRevives.isPlanted { return rows }
+    #endif
+    return try copier.rowsWithoutCopy(among: rows)
   }
 
   private func lock(_ rows: [KeyedRow]) throws -> [KeyedRow] {
