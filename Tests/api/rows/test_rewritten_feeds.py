@@ -75,6 +75,22 @@ class RewrittenFeeds(test_partitioned_feeds.FeedCase):
     def test_hashed_keys_are_watched_across_jobs(self):
         self.check_consumers([JOBS[0], JOBS[3]], "with (partition = hash)")
 
+    def test_changes_in_former_storage_have_the_present_columns(self):
+        self.sql("""create table @ (k int primary key, v int, secret int); insert into @ values (7, 0, 42);
+                    create role @_reader login in role fs_changes; grant select on @ to @_reader;
+                    alter table @ enable row level security; create policy shown on @ using (k = 7)""")
+        self.bookmark()
+        _, start = self.read(f"bookmark={self.name}")
+        # The first change is in the table's own former storage, and the second in that of a generated partition.
+        for call in (JOBS[0], JOBS[3]):
+            self.sql("update @ set v = v + 1")
+            self.sql(f"call {call})")
+        self.sql("alter table @ drop column secret; alter table @ rename v to w; alter table @ add column secret int default 5")
+        expected = [{"k": 7, "w": value, "secret": 5} for value in (1, 2)]
+        self.assertEqual([line["after"] for line in self.read(f"bookmark={self.name}")[0]], expected)
+        lines, _ = self.read(query(self.name, after=start), "/v1/watch", self.as_role(f"{self.name}_reader"))
+        self.assertEqual([line["after"] for line in lines], expected)
+
     def test_a_feed_of_all_tables_shows_no_copy(self):
         self.create()
         self.bookmark(of_all_tables=True)

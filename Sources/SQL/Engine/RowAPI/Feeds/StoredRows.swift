@@ -11,7 +11,7 @@ import FSTables
 final class StoredRows {
   /// Has the name, the scope and the policies.
   let source: FeedSource
-  /// Has the columns of the decoded rows. It is that of `source`, unless a column has changed since the storage was retired.
+  /// Has the columns of the decoded rows. It is that of `source`, unless its columns cannot be found in retired storage.
   let table: RowTable
   private let layout: TableLayout
   /// The position in a stored row of each column of `table`. Nil if they are in the same order.
@@ -45,13 +45,40 @@ final class StoredRows {
     let holder = own.table.descriptor
     let shown = source.table.descriptor
     self.source = source
-    // Names alone do not identify columns across catalogs, because they can be renamed.
-    let isAligned = holder.hasSameColumns(as: shown)
-    table = isAligned && (holder.storage == shown.storage || shown.typedStorage == nil) ? source.table : own.table
-    layout = TableLayout(holder, index: holder.primaryKey, in: stored)
-    positions = nil
+    if let (extended, found) = Self.columnsByID(of: holder, in: shown) {
+      table = source.table
+      layout = TableLayout(extended, index: extended.primaryKey, in: stored)
+      positions = found.elementsEqual(extended.columns.indices) ? nil : found
+    } else {
+      // Names alone do not identify columns across catalogs, because they can be renamed.
+      let isAligned = holder.hasSameColumns(as: shown)
+      table = isAligned && (holder.storage == shown.storage || shown.typedStorage == nil) ? source.table : own.table
+      layout = TableLayout(holder, index: holder.primaryKey, in: stored)
+      positions = nil
+    }
     start = own.start
     end = own.end?.timestamp
+  }
+
+  /// Returns the descriptor of former storage with the columns that have been added since, and the position in it of each shown column.
+  ///
+  /// An online rewrite keeps the ids of columns, also in generated partitions. Returns nil for other tables, or if a type has changed.
+  private static func columnsByID(of holder: TableDescriptor, in shown: TableDescriptor) -> (TableDescriptor, [Int])? {
+    let sharesIDs = holder.oid == shown.oid || holder.isGeneratedPartition && holder.partitionOf?.parent == shown.oid
+    guard sharesIDs, holder.storage != shown.storage, holder.typedStorage == nil, shown.typedStorage == nil else {
+      return nil
+    }
+    var extended = holder
+    extended.columns += shown.columns.filter { $0.id > holder.lastColumn }
+    extended.lastColumn = max(holder.lastColumn, shown.lastColumn)
+    var positions: [Int] = []
+    for column in shown.columns {
+      guard let position = extended.columns.firstIndex(where: { $0.id == column.id && $0.type == column.type }) else {
+        return nil
+      }
+      positions.append(position)
+    }
+    return (extended, positions)
   }
 
   /// Whether the policies of `source` can be applied to the decoded rows.
