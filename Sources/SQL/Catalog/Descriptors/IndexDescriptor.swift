@@ -38,6 +38,12 @@ package struct IndexDescriptor: Codable, Sendable {
     }
   }
 
+  /// A format of entries that is newer than that of release 1.2 (Docs/Internals/Formats-sql.md).
+  package enum EntryFormat: String, Codable, Sendable {
+    /// The value of an entry has only what its key cannot give back. It needs cluster version 4.
+    case compact
+  }
+
   private struct Fields: Codable {
     var oid: OID
     var name: String
@@ -58,6 +64,7 @@ package struct IndexDescriptor: Codable, Sendable {
     var expressionCollators: [CollatorIdentity]?
     var isNewerThanSnapshot: Bool?
     var wasAddedForExpiry: Bool?
+    var entryFormat: EntryFormat?
   }
 
   private var fields: CopyOnWrite<Fields>
@@ -112,6 +119,13 @@ package struct IndexDescriptor: Codable, Sendable {
     get { fields.value.storage }
     set { fields.value.storage = newValue }
   }
+  /// The format of the entries in `storage`. Nil for that of release 1.2, for a primary key, and for an approximate index.
+  package var entryFormat: EntryFormat? {
+    get { fields.value.entryFormat }
+    set { fields.value.entryFormat = newValue }
+  }
+  /// The format that new storage gets from cluster version 4 on. A rebuild converts the index if this is not `entryFormat`.
+  package var newestEntryFormat: EntryFormat? { storage == nil || method.isApproximate ? nil : .compact }
   /// False during a concurrent build. Writers maintain the index, but readers do not use it.
   package var isValid: Bool {
     get { fields.value.isValid }
