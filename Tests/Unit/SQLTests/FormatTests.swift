@@ -10,7 +10,7 @@ import Testing
 
 /// The stored forms of Docs/Internals/Formats-sql.md.
 @Suite struct FormatTests {
-  private let node = MemoryNode()
+  private let node = MemoryNode(isFinalized: false)
 
   /// Returns the key and the value of each row of the stored table whose name ends with `suffix`.
   private func stored(_ suffix: String) throws -> [(key: [UInt8], value: [UInt8])] {
@@ -36,7 +36,24 @@ import Testing
     #expect(try hex(".t_b_key") == ["80020001 0582012c0001010401022c01040101", "fe7f0001 037f000101040101ff"])
   }
 
+  @Test func compactIndexEntriesHaveTheirGoldenBytes() throws {
+    node.raiseClusterVersion(to: .fourth)
+    node.run(
+      "create table t (k integer primary key, s text, n numeric, b boolean unique, f real); create index by_s on t (s desc, n)"
+    )
+    node.run("create index by_f on t (f); create index blocks on t using brin (k)")
+    node.run("insert into t values (300, 'a', -1.50, true, '-0'), (-1, null, null, null, 0)")
+    #expect(try hex(".by_s") == ["01fe7f0001 0003", "7f9efefe80057efececafe82012c0001 000501050304ff026aff"])
+    #expect(try hex(".t_b_key") == ["80020001 0582012c0001", "fe7f0001 0003"])
+    let zero = "8080" + String(repeating: "00ff", count: 7)
+    #expect(try hex(".by_f") == [zero + "7f0001 0003", zero + "82012c0001 00050105050480000000"])
+    #expect(try hex(".blocks") == ["7f7f0001 0003", "82012c82012c0001 0005"])
+    let catalog = try stored("catalog").map { String(decoding: $0.value, as: UTF8.self) }.joined()
+    #expect(catalog.ranges(of: #""entryFormat":"compact""#).count == 4)
+  }
+
   @Test func aDescriptorHasItsGoldenText() throws {
+    node.raiseClusterVersion(to: .fourth)
     node.run("create table t (k integer primary key check (k > 0))")
     let rows = try stored("catalog").filter { $0.key.starts(with: "object/".utf8) }
     let expected = #"""

@@ -162,6 +162,13 @@ import Testing
       .evaluate(descending, program, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "01", "0103000200",
       "0101010105", "01020001",
       "01", "0100", "010302", "05", Golden.seven)
+    var compact = ScanProgram(
+      .compactEntries, columns: program.columns + [.init(id: 4, missing: .init(.bytes, cell: nil))])
+    compact.columns[1].keyPlace = ComponentPlace(
+      .init(.string, isDescending: true), after: [.init(.bucket)], isInRowKey: true)
+    try expect(
+      .evaluate(descending, compact, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "04", "02", "0300020000",
+      "0400040001", "01", "010800", "0201", "00", "00", "00", "05", Golden.seven)
     var matching = ScanProgram(.typedRows, columns: [.init(id: 3, missing: .init(.bytes, cell: nil))])
     matching.constants = [.init(.bytes, cell: [0x25])]
     matching.instructions = [.init(.like, 0, 1)]

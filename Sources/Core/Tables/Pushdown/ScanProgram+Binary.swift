@@ -9,6 +9,9 @@ extension ScanProgram {
     writer.writeList(columns) { writer, column in
       writer.write(column.id)
       column.missing.encode(into: &writer)
+      guard source == .compactEntries else { return }
+      writer.writeBool(column.keyPlace != nil)
+      column.keyPlace?.encode(into: &writer)
     }
     writer.writeList(constants) { $1.encode(into: &$0) }
     writer.writeList(instructions) { writer, instruction in
@@ -28,8 +31,11 @@ extension ScanProgram {
   init(from reader: inout ByteReader) throws(DecodeError) {
     let counts = 0...Self.listMax
     source = try reader.readCase()
+    let hasKeyPlaces = source == .compactEntries
     columns = try reader.readList(counts) { (reader) throws(DecodeError) in
-      Column(id: try reader.read(), missing: try Value(from: &reader))
+      var column = Column(id: try reader.read(), missing: try Value(from: &reader))
+      if hasKeyPlaces, try reader.readBool() { column.keyPlace = try ComponentPlace(from: &reader) }
+      return column
     }
     guard zip(columns, columns.dropFirst()).allSatisfy({ $0.id < $1.id }) else {
       throw .invalid("columns that are out of order")
@@ -64,6 +70,33 @@ extension ScanProgram.Value {
   fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
     encoding = try reader.readCase()
     cell = try reader.readBool() ? Array(try reader.readSized(limit: encoding.cellBytesMax)) : nil
+  }
+}
+
+extension ComponentPlace {
+  fileprivate func encode(into writer: inout ByteWriter) {
+    writer.writeBool(isInRowKey)
+    writer.writeList(preceding) { $1.encode(into: &$0) }
+    component.encode(into: &writer)
+  }
+
+  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+    let isInRowKey = try reader.readBool()
+    let preceding = try reader.readList(0...ScanProgram.listMax, Component.init(from:))
+    let component = try Component(from: &reader)
+    guard component.kind.isReadable else { throw .invalid("a key component that has no decoder") }
+    self.init(component, after: preceding, isInRowKey: isInRowKey)
+  }
+}
+
+extension ComponentPlace.Component {
+  fileprivate func encode(into writer: inout ByteWriter) {
+    writer.write(kind.rawValue)
+    writer.writeBool(isDescending)
+  }
+
+  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+    self.init(try reader.readCase(), isDescending: try reader.readBool())
   }
 }
 

@@ -19,6 +19,8 @@ package struct ScanProgram: Equatable, Sendable {
     case typedRows
     /// The only column is the whole stored row.
     case wholeRows
+    /// Like `indexEntries`, but a column can have a `keyPlace`, and an entry need not store any. It needs cluster version 4.
+    case compactEntries
   }
 
   /// How a stored value, or *cell*, is interpreted (Docs/Internals/Formats-sql.md).
@@ -50,8 +52,14 @@ package struct ScanProgram: Equatable, Sendable {
     package var id: UInt16
     /// The value in rows that are older than the column.
     package var missing: Value
+    /// Only for `compactEntries`: where the value is, unless the entry stores it.
+    package var keyPlace: ComponentPlace?
 
-    package init(id: UInt16, missing: Value) { (self.id, self.missing) = (id, missing) }
+    package init(id: UInt16, missing: Value, keyPlace: ComponentPlace? = nil) {
+      self.id = id
+      self.missing = missing
+      self.keyPlace = keyPlace
+    }
   }
 
   /// Unless noted, the result is null if an operand is null. Operations with one operand ignore the right one.

@@ -99,8 +99,11 @@ struct SnapshotReader {
     let isIndex = applied.state.table(StateKey.table(of: read.key)).map { KeyValueTable.matches($0.description) }
     let table = isIndex == true && read.indexedTable.map(read.tables.contains) == true ? read.indexedTable : nil
     switch response {
-    case .rows(let states, _): return respond(response, try follow(states.compactMap(\.row), to: table))
-    case .page(let rows, _): return respond(response, try follow(rows.map(\.row), to: table))
+    case .rows(let states, _):
+      guard table != nil, case .rows(let keys) = read.target else { return respond(response) }
+      let entries = zip(keys, states).compactMap { key, state in state.row.map { KeyedRow(key: key, row: $0) } }
+      return respond(response, try follow(entries, to: table))
+    case .page(let rows, _): return respond(response, try follow(rows, to: table))
     case .evaluated: return respond(response)
     default: return .declined
     }
@@ -111,8 +114,8 @@ struct SnapshotReader {
   }
 
   /// Reads the rows of the first entries, as far as one request can.
-  private func follow(_ entries: [[UInt8]], to table: TableID?) throws(PageMissing) -> [KeyedRow] {
-    guard let table, entries.reduce(0, { $0 + $1.count }) <= Self.entryBytesMax else { return [] }
+  private func follow(_ entries: [KeyedRow], to table: TableID?) throws(PageMissing) -> [KeyedRow] {
+    guard let table, entries.reduce(0, { $0 + $1.key.count + $1.row.count }) <= Self.entryBytesMax else { return [] }
     let keys = entries.prefix(Self.indexedRowsMax).compactMap { Self.rowKey(in: $0, of: table) }
     guard !keys.isEmpty, case .rows(let states, _) = try reader.read(ShardRequest(id, .get(keys, at: latest))) else {
       return []
@@ -120,11 +123,10 @@ struct SnapshotReader {
     return zip(keys, states).compactMap { key, state in state.row.map { KeyedRow(key: key, row: $0) } }
   }
 
-  /// The value of an index entry starts with its row's sized key (Docs/Internals/Formats-sql.md). Returns nil if this one does not.
-  private static func rowKey(in entry: [UInt8], of table: TableID) -> [UInt8]? {
-    entry.withBytes { entry in
-      var reader = ByteReader(KeyValueTable.value(in: entry))
-      return (try? reader.readSized(limit: TableLimits.keyBytesMax)).map { StateKey.rowPrefix(table) + $0 }
+  /// Returns nil if the entry is invalid.
+  private static func rowKey(in entry: KeyedRow, of table: TableID) -> [UInt8]? {
+    withBytes(entry.key, entry.row) { key, row in
+      IndexEntry.rowKey(key: key, row: row).map { StateKey.rowPrefix(table) + $0 }
     }
   }
 }

@@ -7,7 +7,8 @@ import FSVectors
 /// Decoding has two steps. This one goes row by row, because a field of SQL's rows can only be found by skipping those before it.
 /// The second one, in `CellColumn`, goes column by column, and only for the rows that are still wanted by then.
 ///
-/// The cells are always those of SQL (Docs/Internals/Formats-sql.md). `TypedColumn` translates those of the row API's tables.
+/// The cells are always those of SQL (Docs/Internals/Formats-sql.md). `TypedColumn` translates those of the row API's tables,
+/// and `ComponentPlace` those in the keys of compact index entries.
 package final class CellLocator {
   /// The rows that were located last.
   package private(set) var count = 0
@@ -57,7 +58,9 @@ package final class CellLocator {
 
   package var columnCount: Int { columns.count }
   /// Whether the block must keep its keys.
-  package var needsKeys: Bool { typedColumns.contains { $0.isKey } }
+  package var needsKeys: Bool {
+    source == .compactEntries ? columns.contains { $0.keyPlace != nil } : typedColumns.contains { $0.isKey }
+  }
 
   /// Returns the cells of the column at a position. They are valid until the block changes.
   package subscript(position: Int) -> CellColumn {
@@ -104,6 +107,11 @@ package final class CellLocator {
       words.update(from: block.rows.words + rows.lowerBound, count: count)
       return true
     }
+    guard source != .compactEntries else { return locateInCompactEntries(rows, in: block) }
+    return locateFields(rows, in: block)
+  }
+
+  @inline(__always) private func locateFields(_ rows: Range<Int>, in block: RowBlock) -> Bool {
     if hasMissingValues {
       for position in columns.indices {
         missing[position] = columns[position].missing.cell?.withBytes { block.store($0) } ?? CellColumn.null
@@ -111,8 +119,21 @@ package final class CellLocator {
     }
     let parser = RowParser(
       arena: block.arena, ids: ids, idsEnd: ids + columns.count, missing: missing, stride: count,
-      readsIndex: source == .indexEntries)
+      readsIndex: source != .rows, allowsNoFields: source == .compactEntries)
     return parser.parse(block.rows.words + rows.lowerBound, count: rows.count, into: words)
+  }
+
+  @inline(never) private func locateInCompactEntries(_ rows: Range<Int>, in block: RowBlock) -> Bool {
+    if columns.allSatisfy({ $0.keyPlace?.component.kind.isExact == true }) {
+      words.update(repeating: CellColumn.null, count: count * columns.count)
+    } else if !locateFields(rows, in: block) {
+      return false
+    }
+    for position in columns.indices {
+      guard let place = columns[position].keyPlace else { continue }
+      guard place.locate(rows, in: block, replacingNullsAt: words + position * count) else { return false }
+    }
+    return true
   }
 
   // MARK: Results of programs
@@ -164,6 +185,8 @@ private struct RowParser {
   /// The distance between the cells of a row.
   let stride: Int
   let readsIndex: Bool
+  /// Whether an index entry can end after its reference to the row.
+  let allowsNoFields: Bool
 
   @inline(__always) private func byte(_ offset: Int) -> Int { Int(arena.load(fromByteOffset: offset, as: UInt8.self)) }
 
@@ -214,7 +237,8 @@ private struct RowParser {
       offset &+= KeyValueTable.valueOffset(flags: arena.load(fromByteOffset: offset, as: UInt8.self))
       if readsIndex {
         guard offset < end, byte(offset) < 0x80 else { return row }
-        offset &+= 1 &+ byte(offset)
+        // One byte follows `IndexEntry.suffixMark`.
+        offset &+= 1 &+ max(1, byte(offset))
       }
       // The format, and a highest column id of one byte.
       guard offset < end, pair(offset) & 0x80FF == Int(StoredCell.rowFormat) else { return row }
@@ -260,7 +284,11 @@ private struct RowParser {
     offset &+= KeyValueTable.valueOffset(flags: UInt8(truncatingIfNeeded: byte(offset)))
     if readsIndex {
       let (keyBytes, key) = varint(at: offset, end: end)
-      offset = key &+ keyBytes
+      offset = key &+ max(1, keyBytes)
+    }
+    if offset == end, allowsNoFields {
+      for position in 0..<idsEnd - ids { cells[position * stride] = CellColumn.null }
+      return true
     }
     guard offset < end else { return false }
     guard byte(offset) == Int(StoredCell.rowFormat) else { return parsePointerRow(from: offset, to: end, into: cells) }

@@ -171,6 +171,7 @@ struct ConcurrentIndexBuild {
     let copy = table.indexes.remove(at: position)
     guard let place = table.indexes.firstIndex(where: { $0.oid == original }) else { throw Self.removed }
     table.indexes[place].columns = copy.columns
+    table.indexes[place].entryFormat = copy.entryFormat
     try editor.releaseStorage(exchange(&table.indexes[place].storage, with: copy.storage))
   }
 

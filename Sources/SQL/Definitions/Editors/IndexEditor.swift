@@ -213,7 +213,7 @@ struct IndexEditor {
   func add(_ definition: IndexDescriptor, to table: inout TableDescriptor, fills: Bool) throws {
     var index = definition
     try index.refreshCollators()
-    index.storage = try editor.createStorage(for: index, of: table)
+    index = try editor.withNewStorage(index, of: table)
     table.indexes.append(index)
     if fills { try editor.rebuilder.fill(index, of: table) }
   }
@@ -292,7 +292,7 @@ struct IndexEditor {
       guard let position = table.indexes.firstIndex(where: { $0.oid == oid }) else { return }
       try editor.releaseStorage(table.indexes[position].storage)
       try table.indexes[position].refreshCollators()
-      table.indexes[position].storage = try editor.createStorage(for: table.indexes[position], of: table)
+      table.indexes[position] = try editor.withNewStorage(table.indexes[position], of: table)
       try editor.rebuilder.fill(table.indexes[position], of: table)
     }
   }

@@ -33,6 +33,7 @@ struct IndexPromotion {
       try ConstraintEditor.checkHasNoPrimaryKey(old, at: -1)
       table.indexes.removeAll { $0.oid == index.oid }
       index.storage = nil
+      index.entryFormat = nil
       table.setPrimaryKey(index)
       try TableEditor(editor).rewrite(old, as: &table)
     } else {

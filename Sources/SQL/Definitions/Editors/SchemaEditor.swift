@@ -512,8 +512,12 @@ struct SchemaEditor {
     table.storage = try createStorage(for: table.name, in: table.oid, table.shardingOfStorage)
   }
 
-  func createStorage(for index: IndexDescriptor, of table: TableDescriptor) throws -> String {
-    try createStorage(for: index.name, in: table.oid, table.shardingOfStorage.ofIndexes)
+  /// Returns the index with empty storage, whose entries will have the newest format that all nodes can read.
+  func withNewStorage(_ original: IndexDescriptor, of table: TableDescriptor) throws -> IndexDescriptor {
+    var index = original
+    index.storage = try createStorage(for: index.name, in: table.oid, table.shardingOfStorage.ofIndexes)
+    index.entryFormat = node.directory.clusterVersion >= .fourth ? index.newestEntryFormat : nil
+    return index
   }
 
   /// Creates an empty stored table, and returns its name.

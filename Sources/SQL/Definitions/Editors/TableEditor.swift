@@ -176,7 +176,7 @@ struct TableEditor {
   func createIndexStorage(of table: inout TableDescriptor) throws {
     for position in table.indexes.indices {
       try table.indexes[position].refreshCollators()
-      table.indexes[position].storage = try editor.createStorage(for: table.indexes[position], of: table)
+      table.indexes[position] = try editor.withNewStorage(table.indexes[position], of: table)
     }
   }
 

@@ -154,7 +154,7 @@ struct TableRebuilder {
           try writes.write(entry.key, entry.value)
           continue
         }
-        if try primary.rowKey(in: existing) != rowKey {
+        if try primary.rowKey(in: KeyedRow(key: entry.key, row: existing)) != rowKey {
           throw try duplicate(entry.uniqueValues ?? [], in: index, of: table)
         }
       }

@@ -77,12 +77,13 @@ final class IndexCheck {
   /// has been added. A value that cannot be decoded stays as it is, and so equals no expected one.
   private func currentForm(of entry: KeyedRow) -> [UInt8] {
     session.node.charge(work: 32 + entry.row.count / 16)
-    guard !layout.decoder.isEmpty, let rowKey = try? primary.rowKey(in: entry.row),
+    guard !layout.decoder.isEmpty, let rowKey = try? primary.rowKey(in: entry),
       let covered = try? layout.decode(key: entry.key, row: entry.row)
     else { return entry.row }
     var values = [Datum](repeating: .null, count: primary.table.columns.count)
     for (position, value) in zip(layout.decoder.positions, covered) { values[position] = value }
-    return (try? layout.entry(for: values, rowKey: rowKey, buffer: &buffer)) ?? entry.row
+    let isUnique = !IndexEntry.refersToSuffix(entry.row)
+    return (try? layout.entry(for: values, rowKey: rowKey, isUnique: isUnique, buffer: &buffer)) ?? entry.row
   }
 
   // MARK: - Conflicts
@@ -147,7 +148,7 @@ final class IndexCheck {
     progress.report.add(extra) { describe(row) }
   }
 
-  private func target(of entry: KeyedRow) throws -> KeyedRow? { try (try? primary.rowKey(in: entry.row)).flatMap(read) }
+  private func target(of entry: KeyedRow) throws -> KeyedRow? { try (try? primary.rowKey(in: entry)).flatMap(read) }
 
   private func read(_ key: [UInt8]) throws -> KeyedRow? {
     try storage.get([key])[0].map { KeyedRow(key: key, row: $0) }
@@ -171,8 +172,7 @@ final class IndexCheck {
 
   /// Only an ordered index has the values of the primary key.
   private func describeTarget(of entry: KeyedRow) -> String {
-    let rowKey = (try? primary.rowKey(in: entry.row)) ?? entry.key
-    return names.describe(KeyedRow(key: rowKey, row: entry.row), in: layout)
+    names.describe(entry, in: layout, rowKey: try? primary.rowKey(in: entry))
   }
 
   private func problem(_ kind: IntegrityProblem.Kind, _ predicate: String) -> IntegrityProblem {

@@ -86,15 +86,15 @@ struct TableNames {
   }
 
   /// Describes a row of the table, or the row to which an entry of an ordered index points. It never fails, because the bytes may
-  /// be damaged, and it reads no large value.
-  func describe(_ stored: KeyedRow, in layout: TableLayout) -> String {
+  /// be damaged, and it reads no large value. Without the values, it shows `rowKey`, or else the stored key.
+  func describe(_ stored: KeyedRow, in layout: TableLayout, rowKey: [UInt8]? = nil) -> String {
     let positions = identifyingIDs.map(descriptor.position(ofColumn:))
     let decoder = TupleDecoder(descriptor, positions: positions.sorted())
     guard !positions.isEmpty, positions.allSatisfy(layout.decoder.positions.contains),
       let decoded = try? layout.decodeInline(key: stored.key, row: stored.row, with: decoder),
       let text = describe(
         positions.compactMap { decoder.positions.firstIndex(of: $0) }.map { decoded[$0] }, of: identifyingIDs)
-    else { return Self.describe(key: stored.key) }
+    else { return Self.describe(key: rowKey ?? stored.key) }
     return text
   }
 

@@ -152,7 +152,7 @@ package final class ExpiryWorker {
     let page = try transaction.storage.execute([.scan(range, limit: result.progress.batchRows, .never)])[0].page
     let rows = try transaction.layout(of: table)
     return Batch(
-      keys: try page.rows.map { try rows.rowKey(in: $0.row) }, end: page.rest?.lower ?? range.upper,
+      keys: try page.rows.map { try rows.rowKey(in: $0) }, end: page.rest?.lower ?? range.upper,
       endOfDue: due.upper, isLast: page.rest == nil)
   }
 

@@ -345,7 +345,7 @@ struct RowReads {
     while let part = next, !part.isEmpty {
       let (entries, rest) = try transaction.storage.execute([.scan(part, limit: Self.testedRows, .ifSerializable)])[0]
         .page
-      let keys: [[UInt8]] = try entries.map { isIndex ? try query.table.layout().rowKey(in: $0.row) : $0.key }
+      let keys: [[UInt8]] = try entries.map { isIndex ? try query.table.layout().rowKey(in: $0) : $0.key }
       for (entry, state) in zip(entries, try visibleStates(keys, of: query, .snapshot, from: .snapshot))
       where state?.row != nil {
         visible.append(entry)
@@ -377,7 +377,7 @@ struct RowReads {
       (entries, rest) = try transaction.storage.execute([.scan(range, limit: limit, .ifSerializable)])[0].page
     }
     call.node.charge(work: 4 * entries.count)
-    let keys = try entries.map { index == nil ? $0.key : try primary.rowKey(in: $0.row) }
+    let keys = try entries.map { index == nil ? $0.key : try primary.rowKey(in: $0) }
     return try page(with: keys, rows: index == nil ? entries.map(\.row) : [], of: query, primary) { count in
       if count < keys.count { rest = range.rest(after: range.through(entries[count - 1].key)) }
       guard let rest else { return nil }

@@ -126,7 +126,7 @@ package final class IndexWriter {
     defer { values.recycle() }
     guard try computeValues(of: row) else { return }
     let layout = layout
-    let value = try layout.entry(for: row, rowKey: rowKey, buffer: &buffer)
+    let value = try layout.entry(for: row, rowKey: rowKey, isUnique: false, buffer: &buffer)
     var key: [UInt8] = []
     func add(_ code: [UInt8]) throws {
       try layout.makeKey(code: code, rowKey: rowKey, in: &key)
@@ -161,10 +161,11 @@ package final class IndexWriter {
     guard try computeValues(of: row) else { return }
     let layout = layout
     if let codes { return entries.append(try entry(encodedBy: codes, rowKey: rowKey)) }
-    let value = try layout.entry(for: row, rowKey: rowKey, buffer: &buffer)
+    let isUnique = layout.isUnique(values)
+    let value = try layout.entry(for: row, rowKey: rowKey, isUnique: isUnique, buffer: &buffer)
     guard let terms else {
       let key = try layout.key(values, rowKey: rowKey)
-      return entries.append(Entry(key: key, value: value, uniqueValues: layout.isUnique(values) ? values : nil))
+      return entries.append(Entry(key: key, value: value, uniqueValues: isUnique ? values : nil))
     }
     if let code = ConflictGroup(values, in: layout)?.code {
       entries.append(Entry(key: try layout.key(code: code, rowKey: rowKey), value: value, uniqueValues: nil))

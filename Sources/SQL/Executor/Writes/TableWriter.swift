@@ -440,7 +440,10 @@ package final class TableWriter {
   }
 
   private func remove(_ removal: Removal, _ writes: WriteSet) throws {
-    if let owner = removal.owner, try writes[removal.key].map(primary.rowKey) != owner { return }
+    if let owner = removal.owner {
+      guard let entry = writes[removal.key], try primary.rowKey(in: KeyedRow(key: removal.key, row: entry)) == owner
+      else { return }
+    }
     try writes.write(removal.key, nil)
   }
 

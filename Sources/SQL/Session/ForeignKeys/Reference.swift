@@ -279,7 +279,9 @@ package final class Reference {
     var locked = [[UInt8]?](repeating: nil, count: keys.count)
     while true {
       let entries = try storage.getLatest(keys)
-      let rows = try entries.map { try $0.map(indexedRows.rowKey) }
+      let rows = try zip(keys, entries).map { key, entry in
+        try entry.map { try indexedRows.rowKey(in: KeyedRow(key: key, row: $0)) }
+      }
       let unlocked = zip(rows, locked).compactMap { row, earlier in row == earlier ? nil : row }
       if unlocked.isEmpty { return entries }
       _ = try storage.lock(unlocked, Self.keyShare)

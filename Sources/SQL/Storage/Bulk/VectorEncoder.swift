@@ -18,6 +18,8 @@ package struct VectorEncoder {
     let id: UInt64
     let form: Form
     let values: ColumnView
+    /// Whether a key of a compact entry gives back most values.
+    let isKeyed: Bool
   }
 
   private struct KeyColumn {
@@ -34,6 +36,8 @@ package struct VectorEncoder {
   /// The keys of the rows, if this encodes the entries of a secondary index.
   private let rowKeys: ColumnView?
   private let escapesRowKeys: Bool
+  private let isCompact: Bool
+  private let rowKeySuffixBytesMax: Int
   private let keyPrefix: [UInt8]
   private let isUnique: Bool
   private let nullsAreDistinct: Bool
@@ -63,6 +67,8 @@ package struct VectorEncoder {
     guard layout.hasPlainKeys, index?.method ?? .btree == .btree, index?.expressions.isEmpty ?? true else { return nil }
     self.rowKeys = rowKeys
     escapesRowKeys = layout.indexesTypedRows
+    isCompact = layout.isCompact
+    rowKeySuffixBytesMax = layout.rowKeySuffixBytesMax
     self.rowBytesMax = min(rowBytesMax, Int(UInt16.max))
     keyPrefix = StateKey.rowPrefix(layout.stored.id)
     isUnique = index?.isUnique ?? true
@@ -76,14 +82,16 @@ package struct VectorEncoder {
       }
       // The typed format drops trailing zeros, which an entry must then lack too.
       if escapesRowKeys, form == .decimal { return nil }
-      cells.append(Cell(id: UInt64(column.id), form: form, values: values))
+      cells.append(
+        Cell(id: UInt64(column.id), form: form, values: values, isKeyed: layout.keyed?.places[position] != nil))
     }
     for column in index?.columns ?? [] {
-      // A column of the key is also stored.
+      // A column of the key is also covered.
       guard let values = cells.first(where: { $0.id == UInt64(column.id) })?.values else { return nil }
       keys.append(KeyColumn(values: values, mask: column.isDescending ? 0xFF : 0, nullsFirst: column.nullsFirst))
     }
     if index == nil { keys = rowIDs.map { KeyColumn(values: $0) } }
+    if let keyed = layout.keyed { cells.removeAll { keyed.isNeverStored(table.position(ofColumn: UInt16($0.id))) } }
   }
 
   private mutating func values(of vector: Vector?, as type: SQLType) -> ColumnView? {
@@ -126,9 +134,11 @@ package struct VectorEncoder {
       let bytesMax = keyBytesMax(at: row, rowKey) + rowBytes
       let start = try buffer.prepare(bytesMax: bytesMax)
       var fields = FieldWriter(start, capacity: bytesMax)
-      writeKey(at: row, rowKey, to: &fields)
+      let isUnique = writeKey(at: row, rowKey, to: &fields)
       let keyBytes = fields.count
-      guard keyBytes <= StateKey.bytesMax, writeRow(at: row, rowKey, to: &fields) else { return row }
+      guard keyBytes <= StateKey.bytesMax, writeRow(at: row, rowKey, isUnique: isUnique, to: &fields) else {
+        return row
+      }
       let storedBytes = fields.count - keyBytes
       start.storeBytes(of: UInt16(storedBytes - 4).littleEndian, toByteOffset: keyBytes + 2, as: UInt16.self)
       let entry = buffer.commit(ordinal: ordinals[row], keyBytes: keyBytes, rowBytes: storedBytes)
@@ -148,8 +158,8 @@ package struct VectorEncoder {
     return bytes
   }
 
-  /// Writes what `TableLayout.key` returns.
-  private func writeKey(at row: Int, _ rowKey: UnsafeRawBufferPointer?, to fields: inout FieldWriter) {
+  /// Writes what `TableLayout.key` returns. Returns whether no other row may have the key.
+  private func writeKey(at row: Int, _ rowKey: UnsafeRawBufferPointer?, to fields: inout FieldWriter) -> Bool {
     for byte in keyPrefix { fields.write(byte) }
     var isUnique = isUnique
     for index in keys.indices {
@@ -162,27 +172,48 @@ package struct VectorEncoder {
       }
     }
     if !isUnique, let rowKey {
-      guard escapesRowKeys else { return fields.writeBytes(rowKey) }
+      guard escapesRowKeys else {
+        fields.writeBytes(rowKey)
+        return false
+      }
       for byte in rowKey { fields.writeKeyByte(byte) }
     }
     fields.write(UInt8(0))
     fields.write(UInt8(1))
+    return isUnique
   }
 
   // MARK: - Rows
 
+  /// Agrees with `KeyedColumns.needsCell`.
+  @inline(__always) private func needsCell(_ index: Int, at row: Int) -> Bool {
+    let values = cells[index].values
+    guard !values.isNull(at: row) else { return false }
+    guard cells[index].isKeyed else { return true }
+    return values.type == .float
+      ? !ComponentPlace.keeps(values.double(at: row)) : !ComponentPlace.keeps(padded: values.bytes(at: row))
+  }
+
   /// Writes what `TableLayout.encode` or `TableLayout.entry` returns, except for the length. Returns false for invalid text.
-  private func writeRow(at row: Int, _ rowKey: UnsafeRawBufferPointer?, to fields: inout FieldWriter) -> Bool {
+  private func writeRow(at row: Int, _ rowKey: UnsafeRawBufferPointer?, isUnique: Bool, to fields: inout FieldWriter)
+    -> Bool
+  {
     fields.write(rowHeader)
     if let rowKey {
-      fields.writeVarint(UInt64(rowKey.count))
-      fields.writeBytes(rowKey)
+      if !isUnique, rowKey.count <= rowKeySuffixBytesMax {
+        fields.write(IndexEntry.suffixMark)
+        fields.write(UInt8(rowKey.count))
+      } else {
+        fields.writeVarint(UInt64(rowKey.count))
+        fields.writeBytes(rowKey)
+      }
+      if isCompact, !cells.indices.contains(where: { needsCell($0, at: row) }) { return true }
     }
     fields.write(StoredCell.rowFormat)
     fields.writeVarint(lastColumn)
     for index in cells.indices {
       let values = cells[index].values
-      guard !values.isNull(at: row) else { continue }
+      guard needsCell(index, at: row) else { continue }
       fields.writeVarint(cells[index].id)
       switch cells[index].form {
       case .integer:

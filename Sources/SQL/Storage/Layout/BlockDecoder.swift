@@ -68,7 +68,9 @@ package final class BlockDecoder {
     let layout = columns.layout
     let all = layout.table.columns
     let stored = columns.positions.map {
-      ScanProgram.Column(id: all[$0].id, missing: ScanProgram.Value(.opaque, cell: all[$0].missingValue))
+      ScanProgram.Column(
+        id: all[$0].id, missing: ScanProgram.Value(.opaque, cell: all[$0].missingValue),
+        keyPlace: layout.keyed?.places[$0])
     }
     guard let cells = CellLocator(layout.source, columns: stored, in: layout.stored) else { throw layout.corruption }
     self.columns = columns

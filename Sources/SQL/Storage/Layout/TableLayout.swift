@@ -41,8 +41,13 @@ import FSTables
   package let hasBuckets: Bool
   private let hasUniqueKeys: Bool
   private let nullsAreDistinct: Bool
-  /// For all columns of a table, or for those that the entries of a secondary index contain.
+  /// Whether this is a secondary index with compact entries.
+  let isCompact: Bool
+  /// Set for an ordered index with compact entries.
+  let keyed: KeyedColumns?
+  /// For all columns of a table, or for those that the entries of a secondary index can store.
   private let encoder: TupleEncoder
+  /// For all columns of a table, or for those that a secondary index covers.
   package let decoder: TupleDecoder
 
   package init(_ table: TableDescriptor, index: IndexDescriptor?, in stored: Table) {
@@ -64,8 +69,12 @@ import FSTables
     hasUniqueKeys = index?.isUnique ?? false
     nullsAreDistinct = index?.nullsAreDistinct ?? true
     let positions = isSecondary ? index?.coveredPositions(in: table) ?? [] : Array(table.columns.indices)
+    isCompact = isSecondary && index?.entryFormat == .compact
+    let keyed = isCompact && !positions.isEmpty ? index.map { KeyedColumns(of: $0, in: table) } : nil
+    self.keyed = keyed
+    let encoded = keyed.map { keyed in positions.filter { !keyed.isNeverStored($0) } } ?? positions
     // Entries are compared as bytes, so their form must not depend on when they were written.
-    encoder = TupleEncoder(table, positions: positions, documents: isSecondary ? .text : .binary)
+    encoder = TupleEncoder(table, positions: encoded, documents: isSecondary ? .text : .binary)
     decoder = TupleDecoder(table, positions: positions)
   }
 
@@ -78,7 +87,21 @@ import FSTables
   package var documents: DocumentFormat { encoder.documents }
 
   /// The format of the rows.
-  package var source: ScanProgram.Source { isTyped ? .typedRows : isSecondary ? .indexEntries : .rows }
+  package var source: ScanProgram.Source {
+    guard isSecondary else { return isTyped ? .typedRows : .rows }
+    return isCompact ? .compactEntries : .indexEntries
+  }
+
+  /// Returns a program for the format of these entries. A plan does not know it, because the indexes of partitions can differ.
+  func adapting(_ original: ScanProgram) -> ScanProgram {
+    guard isCompact, original.source == .indexEntries else { return original }
+    var program = original
+    program.source = .compactEntries
+    for number in program.columns.indices {
+      program.columns[number].keyPlace = keyed?.places[table.position(ofColumn: program.columns[number].id)]
+    }
+    return program
+  }
 
   package var corruption: SQLError {
     SQLError(
@@ -308,16 +331,33 @@ import FSTables
 
   // MARK: - Index entries
 
-  /// Returns the stored form of an entry of this index: the key of its row, and the values that the index covers.
-  package func entry(for row: [Datum], rowKey: [UInt8], buffer: inout [UInt8]) throws -> [UInt8] {
+  /// Returns the stored form of an entry of this index: a reference to its row, and the values that the index covers. A compact entry
+  /// omits what its key gives back. `isUnique` says that the entry's key does not end with the row's.
+  package func entry(for row: [Datum], rowKey: [UInt8], isUnique: Bool, buffer: inout [UInt8]) throws -> [UInt8] {
     defer { Self.empty(&buffer) }
-    let keyBytes = UInt64(rowKey.count - StateKey.rowPrefixBytes)
-    buffer.appendFields(bytesMax: FieldWriter.varintBytesMax) { $0.writeVarint(keyBytes) }
-    Self.append(rowKey: rowKey, to: &buffer)
-    if !encoder.isEmpty { try encoder.append(row, to: &buffer) }
+    let keyBytes = rowKey.count - StateKey.rowPrefixBytes
+    if !isUnique, keyBytes <= rowKeySuffixBytesMax {
+      buffer.appendFields(bytesMax: 2) {
+        $0.write(IndexEntry.suffixMark)
+        $0.write(UInt8(keyBytes))
+      }
+    } else {
+      buffer.appendFields(bytesMax: FieldWriter.varintBytesMax) { $0.writeVarint(UInt64(keyBytes)) }
+      Self.append(rowKey: rowKey, to: &buffer)
+    }
+    if !encoder.isEmpty {
+      if let keyed {
+        try encoder.append(row, besides: keyed, to: &buffer)
+      } else {
+        try encoder.append(row, to: &buffer)
+      }
+    }
     guard buffer.count <= KeyValueTable.valueBytesMax else { throw entryTooLarge(bytes: buffer.count) }
     return KeyValueTable.row(buffer)
   }
+
+  /// The longest key of a row that a value need not repeat. A key in the typed format is escaped again in the key of its entry.
+  var rowKeySuffixBytesMax: Int { isCompact && !indexesTypedRows ? IndexEntry.suffixBytesMax : 0 }
 
   /// Returns the stored form of an entry of an approximate index: the key of its row, and a code of `CodeFormat`.
   package func entry(code: [UInt8], rowKey: [UInt8]) -> [UInt8] {
@@ -336,16 +376,17 @@ import FSTables
   }
 
   /// Returns the key in this table to which an entry of one of its indexes points.
-  package func rowKey(in entry: [UInt8]) throws -> [UInt8] {
+  package func rowKey(in entry: KeyedRow) throws -> [UInt8] {
     var key = makeKeyBuffer(for: [], extraBytes: 16)
-    try entry.withUnsafeBytes { try encodeRowKey(of: $0, in: &key) }
+    try withBytes(entry.key, entry.row) { try encodeRowKey(entryKey: $0, entry: $1, in: &key) }
     return key
   }
 
   /// Like `rowKey(in:)`.
-  package func encodeRowKey(of entry: UnsafeRawBufferPointer, in key: inout [UInt8]) throws {
-    var reader = ByteReader(KeyValueTable.value(in: entry))
-    guard let suffix = try? reader.readSized(limit: TableLimits.keyBytesMax), stored.isValidKey(suffix) else {
+  package func encodeRowKey(entryKey: UnsafeRawBufferPointer, entry: UnsafeRawBufferPointer, in key: inout [UInt8])
+    throws
+  {
+    guard let suffix = IndexEntry.rowKey(key: entryKey, row: entry), stored.isValidKey(suffix) else {
       throw corruption
     }
     startKey(in: &key)
@@ -353,10 +394,14 @@ import FSTables
   }
 
   /// Returns the key to which an entry of this index points. `stateKey(of:)` validates it.
-  package func rowKey(of entry: UnsafeRawBufferPointer) throws -> RowKey {
-    var reader = ByteReader(KeyValueTable.value(in: entry))
-    guard let suffix = try? reader.readSized(limit: TableLimits.keyBytesMax) else { throw corruption }
+  package func rowKey(entryKey: UnsafeRawBufferPointer, entry: UnsafeRawBufferPointer) throws -> RowKey {
+    guard let suffix = IndexEntry.rowKey(key: entryKey, row: entry) else { throw corruption }
     return RowKey(suffix)
+  }
+
+  /// Like the other `rowKey`, for an approximate index, whose values always have the row's key.
+  func rowKey(ofCode entry: UnsafeRawBufferPointer) throws -> RowKey {
+    try rowKey(entryKey: UnsafeRawBufferPointer(start: nil, count: 0), entry: entry)
   }
 
   /// Returns the whole key of a row of this table.
@@ -407,7 +452,16 @@ import FSTables
       for (vector, position) in zip(vectors, decoder.positions) { vector.append(Datum(values[position])) }
       return
     }
+    guard !isCompact else { return try decodeCompact(key: key, row: row, with: decoder) { vectors[$0].append($1) } }
     do { try decoder.decode(columnBytes(in: row)) { vectors[$0].append($1) } } catch { throw failure(error) }
+  }
+
+  @inline(never) private func decodeCompact(
+    key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer, with decoder: TupleDecoder,
+    visit: (Int, consuming Datum) -> Void
+  ) throws {
+    guard let keyed else { throw corruption }
+    do { try decoder.decode(key: key, entry: row, keyed, visit: visit) } catch { throw failure(error) }
   }
 
   /// Returns the values of the decoder's columns in one row.
@@ -415,6 +469,11 @@ import FSTables
     guard !isTyped else {
       let values = withBytes(key, row) { decodeTyped(key: $0, row: $1) }
       return decoder.positions.map { Datum(values[$0]) }
+    }
+    guard !isCompact else {
+      var values: [Datum] = []
+      try withBytes(key, row) { try decodeCompact(key: $0, row: $1, with: decoder) { values.append($1) } }
+      return values
     }
     do { return try row.withUnsafeBytes { try decoder.values(in: columnBytes(in: $0)) } } catch { throw failure(error) }
   }
@@ -424,11 +483,7 @@ import FSTables
 
   /// Returns the part of a row or an index entry that has the values of columns.
   private func columnBytes(in row: UnsafeRawBufferPointer) throws -> UnsafeRawBufferPointer {
-    let bytes = KeyValueTable.value(in: row)
-    guard isSecondary else { return bytes }
-    var reader = ByteReader(bytes)
-    _ = try reader.readSized(limit: bytes.count)
-    return bytes.rest(reader.offset)
+    isSecondary ? try IndexEntry.contents(of: row) : KeyValueTable.value(in: row)
   }
 
   private func decodeTyped(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) -> [Value] {

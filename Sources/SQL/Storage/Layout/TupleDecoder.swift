@@ -66,6 +66,22 @@ package struct TupleDecoder: Sendable {
     try columns[index].missingValue?.withUnsafeBytes { try RowCodec.value($0, columns[index].type) } ?? .null
   }
 
+  /// Like `decode`, for the state key and the stored row of a compact index entry.
+  @inline(__always) func decode(
+    key: UnsafeRawBufferPointer, entry: UnsafeRawBufferPointer, _ keyed: KeyedColumns,
+    visit: (Int, consuming Datum) -> Void
+  ) throws {
+    let contents = try IndexEntry.contents(of: entry)
+    let stored = contents.isEmpty ? [] : try values(in: contents)
+    for index in columns.indices {
+      if !stored.isEmpty, !stored[index].isNull {
+        visit(index, stored[index])
+      } else {
+        visit(index, try keyed.value(at: positions[index], as: columns[index].type, key: key, row: entry))
+      }
+    }
+  }
+
   /// Returns one value for each column.
   package func values(in bytes: UnsafeRawBufferPointer) throws -> [Datum] {
     var values: [Datum] = []

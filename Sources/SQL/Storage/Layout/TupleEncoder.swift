@@ -30,13 +30,24 @@ struct TupleEncoder: Sendable {
 
   /// `row` has a value for each of the table's columns. Throws 54000 if `out` becomes too large, and the error of a value that could
   /// not be read back.
-  func append(_ row: [Datum], to out: inout [UInt8]) throws {
+  func append(_ row: [Datum], to out: inout [UInt8]) throws { try append(row, to: &out) { _ in true } }
+
+  /// Like the other `append`, but only for the values that the keys of a compact entry do not give back. Without any, it appends
+  /// nothing.
+  func append(_ row: [Datum], besides keyed: KeyedColumns, to out: inout [UInt8]) throws {
+    guard columns.contains(where: { keyed.needsCell(for: row[$0.position], at: $0.position) }) else { return }
+    try append(row, to: &out) { keyed.needsCell(for: row[$0], at: $0) }
+  }
+
+  @inline(__always) private func append(_ row: [Datum], to out: inout [UInt8], includes: (_ position: Int) -> Bool)
+    throws
+  {
     let format = StoredCell.rowFormat
     out.appendFields(bytesMax: 1 + FieldWriter.varintBytesMax) {
       $0.write(format)
       $0.writeVarint(lastColumn)
     }
-    for column in columns {
+    for column in columns where includes(column.position) {
       switch row[column.position] {
       case .null: continue
       case .int(let integer): Self.append(integer, id: column.id, to: &out)

@@ -45,7 +45,7 @@ package final class RowKeySorter {
     environment.charge(work: 4 * entries.count)
     var key: [UInt8] = []
     for position in 0..<entries.count {
-      try table.encodeRowKey(of: entries.row(at: position), in: &key)
+      try table.encodeRowKey(entryKey: entries.key(at: position), entry: entries.row(at: position), in: &key)
       keys.append(key)
     }
     return true

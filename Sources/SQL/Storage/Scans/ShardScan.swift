@@ -41,7 +41,7 @@ package final class ShardScan {
     _ environment: any StorageEnvironment
   ) {
     self.isReadToEnd = isReadToEnd
-    self.program = program
+    self.program = layout.adapting(program)
     self.layout = layout
     self.environment = environment
     parts = (isReadToEnd ? environment.storage.divide(range) : [range]).map { Part(rest: $0) }[...]

@@ -136,7 +136,7 @@ final class CachedCodes: Sendable {
       segment.keyEnds.reserveCapacity(entries.count)
       for position in 0..<entries.count {
         guard case .value(let entry) = entries[position] else { preconditionFailure("each cell is an entry") }
-        try index.rowKey(of: entry).append(to: &segment.keys)
+        try index.rowKey(ofCode: entry).append(to: &segment.keys)
         segment.keyEnds.append(UInt32(segment.keys.count))
       }
       // An array grows by doubling.

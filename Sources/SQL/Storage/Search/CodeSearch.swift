@@ -164,7 +164,7 @@ package final class CodeSearch {
     }
     try add(codes) { position in
       guard case .value(let entry) = entries[position] else { preconditionFailure("each cell is an entry") }
-      return try index.rowKey(of: entry)
+      return try index.rowKey(ofCode: entry)
     }
   }
 

@@ -123,7 +123,7 @@ private final class StoredList: PostingList {
       if case .overlapping(let extent) = kind, !extent.overlaps(key: block.key(at: position), after: start.count) {
         continue
       }
-      let key = try index.rowKey(of: block.row(at: position))
+      let key = try index.rowKey(entryKey: block.key(at: position), entry: block.row(at: position))
       bytes += key.byteCount
       keys.append(key)
     }

@@ -124,7 +124,7 @@ final class RowFinder {
 
   private func row(for entry: KeyedRow, _ storage: StorageTransaction) throws -> KeyedRow {
     guard best.layout !== primary.layout else { return entry }
-    let key = try primary.layout.rowKey(in: entry.row)
+    let key = try primary.layout.rowKey(in: entry)
     guard let row = try storage.get([key])[0] else { throw primary.layout.corruption }
     return KeyedRow(key: key, row: row)
   }

@@ -219,11 +219,13 @@ import Testing
     #expect(world.get(world.key(world.a, 3)) == [3])
   }
 
-  @Test func anotherNodeGetsASnapshotAndFollowsAnIndexWithOneRequest() throws {
+  @Test(arguments: [false, true]) func anotherNodeGetsASnapshotAndFollowsAnIndexWithOneRequest(isCompact: Bool) throws {
     let world = try World()
     let row = world.key(world.a, 4)
     let encodedKey = Array(row.dropFirst(StateKey.rowPrefixBytes))
-    try world.write([(world.key(world.b, 1), [UInt8(encodedKey.count)] + encodedKey)])
+    let length = UInt8(encodedKey.count)
+    let entryKey: [UInt8] = StateKey.rowPrefix(world.b) + [1] + encodedKey
+    try world.write([(entryKey, isCompact ? [IndexEntry.suffixMark, length] : [length] + encodedKey)])
     let forwarded = world.harness.machines[1].node.statistics.forwarded
     let read = SnapshotRead(
       tables: [world.a, world.b], target: .range(world.whole(world.b), limit: 9), indexedTable: world.a)

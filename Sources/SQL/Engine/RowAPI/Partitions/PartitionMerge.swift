@@ -135,7 +135,7 @@ final class PartitionMerge {
       entries.append(
         Entry(
           order: order, leaf: source.partition.descriptor.oid,
-          rowKey: isRow ? stored.key : try source.partition.layout.rowKey(in: stored.row), stored: stored.row,
+          rowKey: isRow ? stored.key : try source.partition.layout.rowKey(in: stored), stored: stored.row,
           isRow: isRow, isConverted: source.convertsKeys))
       source.byteCount += 2 * stored.key.count + stored.row.count + Self.entryOverheadBytes
     }

@@ -165,7 +165,8 @@ final class UpsertOperator: ModifyOperator {
     try writes.lock(rows, mode)
     while !entries.isEmpty {
       let existing = try writes.lockIfAbsent(entries)
-      try writes.lock(try existing.compactMap { try writes[$0].map(writer.primary.rowKey) }, mode)
+      let found = existing.compactMap { key in writes[key].map { KeyedRow(key: key, row: $0) } }
+      try writes.lock(try found.map(writer.primary.rowKey), mode)
       let latest = try context.environment.storage.getLatest(existing)
       entries = zip(existing, latest).compactMap { key, entry in entry == writes[key] ? nil : key }
     }
@@ -189,7 +190,7 @@ final class UpsertOperator: ModifyOperator {
   private func conflictingRow(_ candidate: Candidate) throws -> [UInt8]? {
     for (key, isPrimary) in candidate.keys {
       guard let existing = context.writes[key] else { continue }
-      return isPrimary ? key : try writer.primary.rowKey(in: existing)
+      return isPrimary ? key : try writer.primary.rowKey(in: KeyedRow(key: key, row: existing))
     }
     return nil
   }

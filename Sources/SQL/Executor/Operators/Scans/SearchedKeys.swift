@@ -140,13 +140,12 @@ private final class RangeSearch: IndexSearch {
   private let isSecondary: Bool
   private var index: ResolvedLayout
   private let reader = RangeReader()
-  private let block: RowBlock
+  private let block = RowBlock(keepsKeys: true)
 
   init(_ access: Access, of table: TableDescriptor, _ compiler: ExpressionCompiler) throws {
     keys = try ScanKeys(access, of: table, compiler)
     isSecondary = access.index != nil
     index = ResolvedLayout(table, index: access.index)
-    block = RowBlock(keepsKeys: access.index == nil)
   }
 
   func rowKeys(_ memory: MemoryReservation, _ environment: any ExecutionEnvironment) throws -> [RowKey]? {
@@ -161,8 +160,8 @@ private final class RangeSearch: IndexSearch {
     if !isSecondary {
       for key in keys.points { found.append(key.withUnsafeBytes { RowKey($0.rest(StateKey.rowPrefixBytes)) }) }
     } else if !keys.points.isEmpty {
-      for case let entry? in try environment.storage.get(keys.points) {
-        found.append(try entry.withUnsafeBytes { try layout.rowKey(of: $0) })
+      for case (let key, let entry?) in zip(keys.points, try environment.storage.get(keys.points)) {
+        found.append(try withBytes(key, entry) { try layout.rowKey(entryKey: $0, entry: $1) })
       }
     }
     try memory.add(found.reduce(0) { $0 + $1.byteCount })
@@ -176,7 +175,7 @@ private final class RangeSearch: IndexSearch {
       for position in 0..<block.count {
         found.append(
           isSecondary
-            ? try layout.rowKey(of: block.row(at: position))
+            ? try layout.rowKey(entryKey: block.key(at: position), entry: block.row(at: position))
             : RowKey(block.key(at: position).rest(StateKey.rowPrefixBytes)))
       }
       try memory.add(found.suffix(block.count).reduce(0) { $0 + $1.byteCount })

@@ -268,7 +268,7 @@ final class TableScanOperator: Operator {
   }
 
   private func entryBlock() -> RowBlock {
-    let block = entries ?? RowBlock(keepsKeys: false)
+    let block = entries ?? RowBlock(keepsKeys: true)
     entries = block
     return block
   }
@@ -415,11 +415,11 @@ final class TableScanOperator: Operator {
 
   private func addRowKeys(of block: RowBlock, _ environment: any ExecutionEnvironment) throws {
     environment.charge(work: 4 * block.count)
-    for position in 0..<block.count { try addRowKey(of: block.row(at: position)) }
+    for position in 0..<block.count { try addRowKey(entryKey: block.key(at: position), entry: block.row(at: position)) }
   }
 
-  private func addRowKey(of entry: UnsafeRawBufferPointer) throws {
-    try table.layout.encodeRowKey(of: entry, in: &rowKey)
+  private func addRowKey(entryKey: UnsafeRawBufferPointer, entry: UnsafeRawBufferPointer) throws {
+    try table.layout.encodeRowKey(entryKey: entryKey, entry: entry, in: &rowKey)
     rowKey.withUnsafeBytes { rowKeys?.add($0) }
   }
 
@@ -504,7 +504,7 @@ final class TableScanOperator: Operator {
     -> VisitedRow
   {
     guard followsEntries else { return try visitRow(key: key, row: row, copiesStored: copiesStored) }
-    try addRowKey(of: row)
+    try addRowKey(entryKey: key, entry: row)
     return .entry
   }
 

@@ -179,7 +179,7 @@ package struct ConflictFinder {
       let subject = subjects[number]
       try scan.forEach(in: range) { entry in
         guard subject.group.extent?.overlaps(key: entry.key, after: subject.group.prefix) != false else { return true }
-        let rowKey = try primary.rowKey(in: entry.row)
+        let rowKey = try primary.rowKey(in: entry)
         guard rowKey != subject.rowKey, !context.writes.hasRemoved(entry.key) else { return true }
         pairs.append(Pair(values: subject.values, entryKey: entry.key, rowKey: rowKey))
         if pairs.count == Self.partRowsMax { conflict = try firstConflict(among: exchange(&pairs, with: [])) }

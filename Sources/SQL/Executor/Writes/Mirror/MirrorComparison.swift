@@ -187,7 +187,7 @@ package final class MirrorComparison {
   }
 
   private func requireRows(of entries: [KeyedRow], in index: IndexWriter, of destination: MirrorDestination) throws {
-    let keys = try entries.map { try destination.layout.rowKey(in: $0.row) }
+    let keys = try entries.map { try destination.layout.rowKey(in: $0) }
     let rows = try environment.storage.get(keys)
     let name = index.descriptor.name
     for (position, entry) in entries.enumerated() {
