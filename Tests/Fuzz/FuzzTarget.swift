@@ -25,6 +25,7 @@ let fuzzTargets: [FuzzTarget] = [
   .connection,
   .http1, .http2Client, .peerFrames, .token, .certificate, .router, .grpc, .configuration, .importedFile, .sqlText,
   .postgresProtocol, .postgresHandshake, .plpgsqlBody, .scanProgram, .sqlValue, .replicationCommand, .pgoutput,
+  .indexEntry,
 ]
 
 /// The maximum memory that one run may hold.
