@@ -540,8 +540,11 @@ package final class TableWriter {
         if PlantedBug.indexEntryKept.isPlanted, old.key != new.key { return }
       #endif
       if Self.areEqual(old.value, new.value) {
-        if oldEntries.count == 1, newEntries.count == 1, Self.areEqual(old.key, new.key) { return }
-        kept = Set(oldEntries.map { $0.key }).intersection(newEntries.map { $0.key })
+        if oldEntries.count > 1 || newEntries.count > 1 {
+          kept = Set(oldEntries.map { $0.key }).intersection(newEntries.map { $0.key })
+        } else if Self.areEqual(old.key, new.key) {
+          return
+        }
       }
     }
     // A mirror may lock a unique key only after the table's own.
