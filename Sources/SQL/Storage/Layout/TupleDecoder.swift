@@ -72,14 +72,19 @@ package struct TupleDecoder: Sendable {
     visit: (Int, consuming Datum) -> Void
   ) throws {
     let contents = try IndexEntry.contents(of: entry)
-    let stored = contents.isEmpty ? [] : try values(in: contents)
-    for index in columns.indices {
-      if !stored.isEmpty, !stored[index].isNull {
-        visit(index, stored[index])
-      } else {
-        visit(index, try keyed.value(at: positions[index], as: columns[index].type, key: key, row: entry))
-      }
+    func valueInKey(_ index: Int) throws -> Datum {
+      try keyed.value(at: positions[index], as: columns[index].type, key: key, row: entry)
     }
+    guard !contents.isEmpty else {
+      for index in columns.indices { visit(index, try valueInKey(index)) }
+      return
+    }
+    var failure: (any Error)?
+    try decode(contents) { index, stored in
+      let value = stored
+      do { visit(index, value.isNull ? try valueInKey(index) : value) } catch { failure = error }
+    }
+    if let failure { throw failure }
   }
 
   /// Returns one value for each column.
