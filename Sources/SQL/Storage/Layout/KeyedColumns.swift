@@ -6,7 +6,8 @@ import FSTables
 /// The columns whose values the compact entries of an ordered index take from keys, in place of storing them (Docs/Decisions/0352).
 ///
 /// **The choice of these columns is part of the stored format.** A type must never lose its `kind`, and a change of a column's type
-/// that keeps the index must keep the kind, or else gain one. Otherwise an omitted value would be read as null.
+/// that keeps the index must keep the kind, because a transaction can read entries with the definition from before the change.
+/// Otherwise an omitted value would be read as null.
 struct KeyedColumns: Sendable {
   /// One element for each of the table's columns.
   private(set) var places: [ComponentPlace?]
@@ -43,7 +44,7 @@ struct KeyedColumns: Sendable {
   private static func kind(of type: SQLType) -> ComponentPlace.Kind? {
     switch type {
     case .int2, .int4, .int8, .date, .time, .timestamp, .timestamptz, .money: .integer
-    case .text, .varchar, .bytea, .uuid, .citext: .string
+    case .text, .varchar, .name, .bytea, .uuid, .citext: .string
     case .bool: .boolean
     case .bpchar: .paddedString
     case .float4: .real
