@@ -48,7 +48,8 @@ import Testing
     let zero = "8080" + String(repeating: "00ff", count: 7)
     #expect(try hex(".by_f") == [zero + "7f0001 0003", zero + "82012c0001 00050105050480000000"])
     #expect(try hex(".blocks") == ["7f7f0001 0003", "82012c82012c0001 0005"])
-    let catalog = try stored("catalog").map { String(decoding: $0.value, as: UTF8.self) }.joined()
+    let objects = try stored("catalog").filter { $0.key.starts(with: "object/".utf8) }
+    let catalog = objects.map { String(decoding: $0.value, as: UTF8.self) }.joined()
     #expect(catalog.ranges(of: #""entryFormat":"compact""#).count == 4)
   }
 

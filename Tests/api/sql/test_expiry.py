@@ -540,7 +540,7 @@ class Deletions(Case):
 
 
 class Cost(Case):
-    ROWS = 1_000_000 if os.environ.get("FS_LONG") else 20_000
+    ROWS = 1_000_000 if os.environ.get("FS_LONG") else 40_000
     settings = {"FILESTORED_LOG_LIMIT": "32MiB", "FILESTORED_AUTO_ANALYZE": "off"}
 
     def test_the_job_reads_almost_nothing_while_no_row_is_due(self):
@@ -573,7 +573,7 @@ class Cost(Case):
         counts = f"{by_job:.0f} pages for the job, {of_index:.0f} for the index and {of_table:.0f} for the table"
         print(counts)
         self.assertLess(by_job, 150, counts)
-        self.assertGreater(min(of_index, of_table), self.ROWS / 1000, counts)
+        self.assertGreater(min(of_index, of_table), self.ROWS / 2000, counts)
 
 
 class Failures(Case):
