@@ -66,6 +66,27 @@ package struct TupleDecoder: Sendable {
     try columns[index].missingValue?.withUnsafeBytes { try RowCodec.value($0, columns[index].type) } ?? .null
   }
 
+  /// Like `decode`, for the state key and the stored row of a compact index entry.
+  @inline(__always) func decode(
+    key: UnsafeRawBufferPointer, entry: UnsafeRawBufferPointer, _ keyed: KeyedColumns,
+    visit: (Int, consuming Datum) -> Void
+  ) throws {
+    let contents = try IndexEntry.contents(of: entry)
+    func valueInKey(_ index: Int) throws -> Datum {
+      try keyed.value(at: positions[index], as: columns[index].type, key: key, row: entry)
+    }
+    guard !contents.isEmpty else {
+      for index in columns.indices { visit(index, try valueInKey(index)) }
+      return
+    }
+    var failure: (any Error)?
+    try decode(contents) { index, stored in
+      let value = stored
+      do { visit(index, value.isNull ? try valueInKey(index) : value) } catch { failure = error }
+    }
+    if let failure { throw failure }
+  }
+
   /// Returns one value for each column.
   package func values(in bytes: UnsafeRawBufferPointer) throws -> [Datum] {
     var values: [Datum] = []
