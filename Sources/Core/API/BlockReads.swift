@@ -10,6 +10,10 @@ package protocol BlockReads: AnyObject {
   func scan(_ range: KeyRange, at timestamp: Timestamp, in slot: SessionRequest.Slot, into block: RowBlock)
     -> DirectScan
 
+  /// Starts loading the first pages of an ascending range, for a caller that is going to scan all of it. Returns false if none is
+  /// missing, or if `scan` would be declined even with the pages.
+  func readAhead(_ range: KeyRange, at timestamp: Timestamp, in slot: SessionRequest.Slot) -> Bool
+
   /// Appends the rows of the keys of another block, from a position on. The keys are in one table, and a key without a row adds
   /// nothing.
   ///

@@ -155,7 +155,7 @@ package final class Node {
     readPath = ReadPath(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, activity: activity, renderer: renderer,
       router: router, raftDriver: raftDriver, timestamps: timestamps)
-    directReads = DirectReads(lane: lane, replicaSet: replicaSet, activity: activity)
+    directReads = DirectReads(lane: lane, replicaSet: replicaSet, activity: activity, pageLoader: pageLoader)
     proposer = Proposer(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, activity: activity, renderer: renderer,
       router: router, raftDriver: raftDriver, timestamps: timestamps)

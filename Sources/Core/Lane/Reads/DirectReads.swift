@@ -51,6 +51,7 @@ package final class DirectReads {
   private let store: Store
   private let replicaSet: ReplicaSet
   private let activity: ShardActivity
+  private let pageLoader: PageLoader
   /// They serve what no replica of this lane can.
   let copies: TableCopies
 
@@ -59,12 +60,17 @@ package final class DirectReads {
   private var confirmed: ConfirmedRow?
   private let cursor = SpareCursor()
 
-  package init(lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity) {
+  /// The pages that `readAhead` keeps loaded or loading, while clients are active and otherwise. Their reads wait behind these.
+  private static let pagesAheadBesideClients = 32
+  private static let pagesAhead = 128
+
+  package init(lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity, pageLoader: PageLoader) {
     self.lane = lane
     store = lane.store
     system = lane.system
     self.replicaSet = replicaSet
     self.activity = activity
+    self.pageLoader = pageLoader
     copies = TableCopies(lane: lane)
     recent = lane.system
   }
@@ -309,5 +315,19 @@ package final class DirectReads {
     if case .declined = outcome { return outcome }
     count(replica, range.lower, isScan: true, bytes: block.byteCount - bytesBefore)
     return outcome
+  }
+
+  /// See `BlockReads.readAhead`.
+  func readAhead(_ range: KeyRange, at timestamp: Timestamp) -> Bool {
+    guard store.mayMissPages, let replica = range.lower.withBytes({ replica(of: $0, at: timestamp) }),
+      range.borrowed({ reader(replica).canScan($0, at: timestamp) })
+    else { return false }
+    let count = lane.budget.areClientsActive ? Self.pagesAheadBesideClients : Self.pagesAhead
+    let pages = withBytes(range.lower, range.upper) {
+      store.missingPages(replica.shard, scanning: $0, to: $1, count: count)
+    }
+    for page in pages { pageLoader.load(page, for: .shard(replica.shard)) }
+    lane.budget.spend(.examining(pages: count))
+    return !pages.isEmpty
   }
 }

@@ -64,6 +64,11 @@ extension NodeSession: LocalReads {
     return outcome
   }
 
+  package func readAhead(_ range: KeyRange, at timestamp: Timestamp, in name: SessionRequest.Slot) -> Bool {
+    guard slot(name).transaction?.allowsDirectScans ?? true else { return false }
+    return components.directReads.readAhead(range, at: timestamp)
+  }
+
   package func get(
     _ keys: RowBlock, from start: Int, at timestamp: Timestamp, in name: SessionRequest.Slot, into block: RowBlock
   )

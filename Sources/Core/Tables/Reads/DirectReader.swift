@@ -231,6 +231,11 @@ package struct DirectReader {
     return rest.isEmpty ? .complete : .partial(rest: rest)
   }
 
+  /// Whether `scan` would serve the range if its pages were in memory.
+  package func canScan(_ range: BorrowedRange, at timestamp: Timestamp) -> Bool {
+    canScan(range, of: StateKey.table(of: range.lower), at: timestamp)
+  }
+
   private func canScan(_ range: BorrowedRange, of table: TableID, at timestamp: Timestamp) -> Bool {
     guard canRead(at: timestamp), spanReaches(range.upper, of: table) else { return false }
     guard mayHaveObstacles else { return true }

@@ -159,6 +159,16 @@ package final class RangeReader {
     }
   }
 
+  /// Starts loading the next pages of an ascending range. Returns false unless that can help direct reads.
+  package func readAhead(_ storage: StorageTransaction) throws -> Bool {
+    guard !isFinished, let timestamp = try directSnapshot(storage) else { return false }
+    let range = current
+    if let local = storage.session.local { return local.readAhead(range, at: timestamp, in: storage.slot) }
+    var isLoading = false
+    storage.session.lane?.visit { isLoading = $0.readAhead(range, at: timestamp, in: storage.slot) }
+    return isLoading
+  }
+
   /// Like `read`, with one round trip to the shards of the next ranges.
   ///
   /// At first, each range is expected to have one row. A consumer that wants whole batches gets as many rows as it has already read, so

@@ -90,6 +90,10 @@ final class GuardedSession: LocalSession {
     CriticalSection.run { node.scan(range, at: timestamp, in: slot, into: block) }
   }
 
+  func readAhead(_ range: KeyRange, at timestamp: Timestamp, in slot: SessionRequest.Slot) -> Bool {
+    CriticalSection.run { node.readAhead(range, at: timestamp, in: slot) }
+  }
+
   func get(
     _ keys: RowBlock, from start: Int, at timestamp: Timestamp, in slot: SessionRequest.Slot, into block: RowBlock
   ) -> Int {

@@ -65,6 +65,9 @@ final class MemoryLane: SessionLane, BlockReads {
     return .complete
   }
 
+  /// A declined read stands for a missing page.
+  func readAhead(_ range: KeyRange, at timestamp: Timestamp, in slot: SessionRequest.Slot) -> Bool { declinePeriod > 0 }
+
   func get(
     _ keys: RowBlock, from start: Int, at timestamp: Timestamp, in slot: SessionRequest.Slot, into block: RowBlock
   )

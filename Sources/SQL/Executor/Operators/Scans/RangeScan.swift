@@ -39,6 +39,11 @@ final class RangeScan {
   private let isReadToEnd: Bool
   /// The requests for whole batches that the shards have served in this run.
   private var resultsRead = 0
+  /// See `beginReadingAhead`.
+  private var readsAhead = false
+
+  /// The rows of a request that only waits for the pages that are being read ahead.
+  private static var waitingRowsMax: Int { 256 }
 
   init(_ decoder: BlockDecoder, isReadToEnd: Bool) {
     self.decoder = decoder
@@ -60,6 +65,18 @@ final class RangeScan {
     blockBytesMax = program.bytesPerRequest
     seed = storage.statementSnapshot?.rawValue ?? 0
     decoder.begin(usesKernels: true, program: program, seed: seed)
+  }
+
+  /// Prepares a scan without a program for reading all of a large range with little CPU time. The caller then calls `readAhead`
+  /// regularly.
+  ///
+  /// A request copies whole rows several times, and a parallel scan has to start again after each missing page. This scan therefore has
+  /// no helpers, and sends only small requests while its pages are being loaded.
+  func beginReadingAhead() { readsAhead = true }
+
+  /// Starts loading the next pages. Returns false unless that can help direct reads.
+  @discardableResult func readAhead(_ storage: StorageTransaction) throws -> Bool {
+    try readsAhead && reader.readAhead(storage)
   }
 
   /// Ends a run. The owner resets the decoder.
@@ -95,7 +112,8 @@ final class RangeScan {
       if let program {
         return try next(from: askShards(program, environment), rowsMax: rowsMax, into: vectors, environment)
       }
-      try reader.request(rowsMax: rowsMax, into: decoder.block, storage)
+      let requested = try readAhead(storage) ? min(rowsMax, Self.waitingRowsMax) : rowsMax
+      try reader.request(rowsMax: requested, into: decoder.block, storage)
     }
     guard decoder.hasRows else { return .rows(DecodedRows()) }
     environment.charge(work: decoder.work)
@@ -113,7 +131,7 @@ final class RangeScan {
   private func makeParallelScan(_ storage: StorageTransaction, _ environment: any ExecutionEnvironment) throws
     -> ParallelScan?
   {
-    guard storage.session.local == nil, environment.usesKernels, let lane = storage.session.lane,
+    guard !readsAhead, storage.session.local == nil, environment.usesKernels, let lane = storage.session.lane,
       let timestamp = try reader.directSnapshot(storage)
     else { return nil }
     let job = ParallelScan.Job(

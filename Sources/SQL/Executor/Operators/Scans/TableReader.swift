@@ -16,6 +16,10 @@ final class TableReader {
   private let environment: any ExecutionEnvironment
   private let scan: RangeScan
   private let output: ScanOutput
+  private var readCount = 0
+
+  /// Looking for missing pages takes a visit to the lane, and covers several reads.
+  private static var readsPerReadAhead: Int { 3 }
 
   /// The positions of the columns in the table are in ascending order.
   init(
@@ -33,6 +37,9 @@ final class TableReader {
     scan.begin(&ranges, program: nil, validation, environment)
   }
 
+  /// Declares that all rows are going to be read. See `RangeScan.beginReadingAhead`.
+  func beginReadingAhead() { scan.beginReadingAhead() }
+
   /// Returns the number of rows in the next batch, or nil at the end. There can be more than are `wanted`.
   func next(wanted: Int = Batch.sizeMax) throws -> Int? {
     while output.isHolding || !scan.isFinished {
@@ -47,6 +54,8 @@ final class TableReader {
   }
 
   private func read(_ wanted: Int) throws -> Int {
+    readCount += 1
+    if readCount % Self.readsPerReadAhead == 0 { try scan.readAhead(environment.storage) }
     guard case .rows(let rows) = try scan.next(rowsMax: wanted, into: output.vectors, environment) else {
       preconditionFailure("a scan without a program returns rows")
     }
