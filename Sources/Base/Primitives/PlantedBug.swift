@@ -291,6 +291,8 @@
     case runIgnoresIntents = "run-ignores-intents"
     /// The rows that a run inserts are not added to the change index.
     case runNotCaptured = "run-not-captured"
+    /// The entries of a new index are stored without intents although their shard captures changes.
+    case fillIgnoresCapture = "fill-ignores-capture"
     /// The entry of a run is applied after a later write of its transaction to the same row.
     case runOverwritesLaterWrite = "run-overwrites-later-write"
     /// A bulk load keeps one of two equal keys that it sorts together, and reports no duplicate.

@@ -97,7 +97,7 @@ extension FuzzTarget {
     return inputs.map { [0] + $0 } + inputs.map { [1] + $0 }
   }
 
-  /// A commit in one shard, a two-phase commit, a run and an abort, each followed by garbage collection.
+  /// A commit in one shard, a two-phase commit, a run, a fill and an abort, each followed by garbage collection.
   private static func transactionSeeds(_ catalog: Catalog) -> [[UInt8]] {
     var writer = CommandWriter()
     do throws(Rejection) {
@@ -112,6 +112,8 @@ extension FuzzTarget {
     var run = SortedRun()
     key.withBytes { key in row.withBytes { run.append(.put, key: key, row: $0) } }
     let stage = ShardRequest.Action.stage(RunRequest(run, generation: 1, attempt: 0, anchor: key))
+    var fill = RunRequest(run, generation: 1, attempt: 0, anchor: key)
+    fill.isFill = true
     var part = WriteRequest(key: key, rows: [write], anchor: key, prepares: true)
     part.part = CommitPart(number: 0)
     part.part?.otherKeys = [StateKey.systemShardKey]
@@ -121,7 +123,14 @@ extension FuzzTarget {
       [.commit([write], [])], [prepare, decide, .resolve(key, committedAt: Timestamp(2)), .forget(key)],
       [prepare, .abort(key), .abort(StateKey.systemShardKey)],
     ]
-    var seeds: [[UInt8]] = []
+    // A fill becomes rows only in a shard that does not capture changes.
+    var filling: [UInt8] = []
+    let fillFlow: [ShardRequest.Action] = [.stage(fill), .stage(fill), .resolve(key, committedAt: nil), .stage(fill)]
+    for action in fillFlow {
+      writer.transaction(ShardRequest(id, action))
+      filling += framed(writer.bytes)
+    }
+    var seeds: [[UInt8]] = [filling]
     for flow in flows {
       writer.capture(CaptureCommand(isCapturing: true, catalogVersion: Timestamp(1), bytesMax: 100))
       var seed = framed(writer.bytes) + framed(put)

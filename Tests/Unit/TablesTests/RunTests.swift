@@ -190,6 +190,57 @@ import Testing
     #expect(tally.totals.hash == counted.reduce(0) { $0 &+ TreeEntry(key: $1.key, value: $1.value).hash })
   }
 
+  // MARK: Fills
+
+  /// The transaction's anchor is in another shard.
+  @discardableResult
+  private func fill(_ names: [String], in id: TransactionID, attempt: UInt32 = 0) throws -> ShardResponse {
+    var request = RunRequest(run(.put, names), generation: 0, attempt: attempt, anchor: TransactionShard.elsewhere)
+    request.isFill = true
+    return try shard.send(id, .stage(request))
+  }
+
+  private func commitFills(of id: TransactionID) throws {
+    try shard.send(id, .write(WriteRequest(key: anchor, rows: [], anchor: TransactionShard.elsewhere, prepares: true)))
+    resolve(id, at: shard.now)
+  }
+
+  @Test func aFillStoresRowsThatItsTransactionSees() throws {
+    let id = shard.begin()
+    try fill(["c", "d"], in: id)
+    #expect(try fill(["a", "b", "c"], in: id, attempt: 1) == .staged(RunResponse(shardID, count: 3)))
+    let all = ["a", "b", "c", "d"].map { shard.key($0) }
+    #expect(rowKeys == all)
+    #expect(keys(ofKind: TransactionKey.intentKind).isEmpty)
+    #expect(try scannedKeys(wholeTable, by: id, at: id.begin) == all)
+    #expect(try stage(.insert, ["b", "e"], in: id, generation: 1, attempt: 1)?.duplicates == [0])
+    try stage(.delete, ["a"], in: id, generation: 2, attempt: 1)
+    try commitFills(of: id)
+    #expect(rowKeys == ["b", "c", "d", "e"].map { shard.key($0) })
+  }
+
+  @Test func aLateFillDoesNotBringBackADeletedRow() throws {
+    let id = shard.begin()
+    try fill(["a", "b"], in: id)
+    try commitFills(of: id)
+    try shard.delete("a")
+    #expect(try fill(["a", "b"], in: id) == .conflict(Conflict(.aborted, key: shard.key("a"))))
+    #expect(rowKeys == [shard.key("b")])
+  }
+
+  @Test func aFillBecomesChangesAtTheCommitOnceTheShardCaptures() throws {
+    let id = shard.begin()
+    try fill(["a"], in: id)
+    shard.apply { $0.capture(CaptureCommand(isCapturing: true, catalogVersion: Timestamp(1))) }
+    let snapshot = shard.now
+    try fill(["b", "c"], in: id)
+    #expect(keys(ofKind: ChangeKey.kind).isEmpty)
+    try commitFills(of: id)
+    #expect(try scannedKeys(wholeTable, by: shard.begin(), at: snapshot) == [shard.key("a")])
+    #expect(keys(ofKind: ChangeKey.kind).count == 2)
+    #expect(rowKeys.count == 3)
+  }
+
   // MARK: Reading
 
   @Test func readersWaitOnlyForTheDecision() throws {
@@ -244,6 +295,36 @@ import Testing
     #expect(whole.part(from: 0, countMax: 9, bytesMax: 1) == run(.put, ["a"]))
     #expect(whole.part(from: 0, countMax: 9, before: shard.key("c")) == run(.put, ["a", "b"]))
     #expect(whole.dropFirst(3) == run(.put, ["d"]))
+  }
+
+  @Test func aCompressedRunIsRestoredExactly() throws {
+    var random = SeededRandom(seed: 1)
+    for _ in 0..<100 {
+      func text() -> [UInt8] { (0..<random.below(200)).map { _ in random.chance(1, outOf: 50) ? 2 : 1 } }
+      let keys: [[UInt8]] = (0..<20).map { _ in anchor + text() }
+      var run = SortedRun()
+      for key in Set(keys).sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+        withBytes(key, text()) { run.append(.put, key: $0, row: $1) }
+      }
+      var writer = ByteWriter()
+      run.encodeCompressed(into: &writer)
+      let decoded = try decode(writer.bytes) { (reader) throws(DecodeError) in try SortedRun(compressedIn: &reader) }
+      #expect(decoded == run)
+    }
+  }
+
+  @Test func aMalformedCompressedRunIsNotDecoded() {
+    let first: [UInt8] = [0, 6, 0x20, 0, 0, 0, 0x64, 0x62, 0, 0]
+    func decodes(size: UInt8, second: [UInt8]) -> Bool {
+      let bytes: [UInt8] = [size] + first + second
+      let run = try? decode(bytes) { (reader) throws(DecodeError) in try SortedRun(compressedIn: &reader) }
+      return run != nil
+    }
+    #expect(decodes(size: 26, second: [5, 1, 0x63, 0, 0]))
+    #expect(!decodes(size: 25, second: [5, 1, 0x63, 0, 0]), "the entries exceed the size")
+    #expect(!decodes(size: 26, second: [5, 1, 0x61, 0, 0]), "the keys descend")
+    #expect(!decodes(size: 28, second: [7, 1, 0x63, 0, 0]), "the previous key is shorter than the shared part")
+    #expect(!decodes(size: 27, second: [5, 1, 0x63, 1, 0]), "the previous row is shorter than the shared part")
   }
 
   @Test func aRunThatIsOutOfOrderIsNotDecoded() {

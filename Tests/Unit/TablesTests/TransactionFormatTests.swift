@@ -85,6 +85,14 @@ import Testing
     try expect(
       .stage(RunRequest(run, generation: 4, attempt: 1, anchor: b)), "66", "04000000", "01000000", Golden.b, "1b",
       "02060001000000200000006461aa", "00060000000000200000006462")
+    var puts = SortedRun()
+    withBytes(a, [0xAA, 0xBB]) { puts.append(.put, key: $0, row: $1) }
+    withBytes(b, [0xAA]) { puts.append(.put, key: $0, row: $1) }
+    var fill = RunRequest(puts, generation: 4, attempt: 1, anchor: b)
+    fill.isFill = true
+    try expect(
+      .stage(fill), "a5", "04000000", "01000000", Golden.b, "1d", "00", Golden.a, "00", "02aabb", "05", "0162", "01",
+      "00")
     try expect(.commit([write], [row]), "08", "01", writeBytes, "01", rowBytes)
     try expect(
       .decide(.init(anchor: a, timestamp: seven, participants: [b], result: nil)), "09", Golden.a, Golden.seven, "01",
@@ -346,6 +354,25 @@ import Testing
     ]
     let expected: [String] = [
       "34\(row)\(begin)00000004 00", "36\(begin) \(participant.joined())", "38\(begin)00000064 \(sized)\(sized)",
+    ]
+    #expect(shard.entries.map { "\(hex($0.key)) \(hex($0.value))" } == expected)
+  }
+
+  @Test func theEntriesOfAFillHaveTheirGoldenBytes() throws {
+    let shard = try TransactionShard(version: 0x1FF)
+    let key = shard.key("a")
+    let sized = "082000000064610001"
+    let row = try #require(try shard.write("a").row)
+    var run = SortedRun()
+    withBytes(key, row) { run.append(.put, key: $0, row: $1) }
+    var fill = RunRequest(run, generation: 4, attempt: 3, anchor: key)
+    fill.isFill = true
+    try shard.send(id, .stage(fill))
+    let participant = [
+      Golden.id, sized, sized, sized, Golden.zero, Golden.zero, "08", Golden.zero, "00", "00", "00", "03000000",
+    ]
+    let expected: [String] = [
+      "\(hex(key)) 0201000000000000ffff\(hex(row))", "360000000000000102 \(participant.joined())",
     ]
     #expect(shard.entries.map { "\(hex($0.key)) \(hex($0.value))" } == expected)
   }

@@ -36,7 +36,8 @@ extension ShardMachine {
   package static func movesIntents(_ command: UnsafeRawBufferPointer) -> Bool {
     guard command.count > 2, command[1] == CommandKind.transaction.rawValue else { return false }
     let tag = ShardRequest.actionTag(in: ByteReader(command, offset: 2))
-    return tag == ShardRequest.writeTag || tag == RunRequest.tag || tag == ShardRequest.resolveTag
+    return tag == ShardRequest.writeTag || tag == RunRequest.tag || tag == RunRequest.fillTag
+      || tag == ShardRequest.resolveTag
   }
 
   /// Returns the total size in bytes of the existing rows that `command` copies: those that it patches and, while changes

@@ -127,6 +127,8 @@ struct CommandPrefetch {
     do throws(PageMissing) {
       switch request.action {
       case .write(let write): addStoredIntents(write, countMax: entriesMax)
+      case .stage(let run) where run.isFill && RunStager.storesFillsAsRows(in: applied):
+        addFilledRows(run.entries, countMax: entriesMax)
       case .stage(let run): addStoredIntents(run.entries, countMax: entriesMax)
       case .resolve(_, let timestamp): try addResolvedIntents(of: id, commits: timestamp != nil, countMax: entriesMax)
       case .decide(let decision):
@@ -155,6 +157,12 @@ struct CommandPrefetch {
       if entry.kind == .insert { pages.add(entry.key, for: .inserting) }
       return true
     }
+  }
+
+  /// No other row lies between those of a fill, so they go into the leaves at its ends.
+  private mutating func addFilledRows(_ run: SortedRun, countMax: Int) {
+    entryCount += min(run.count, countMax)
+    for key in [run.firstKey, run.lastKey] { key.withBytes { pages.add($0, for: .seeking) } }
   }
 
   /// Follows the order of `TransactionCommands.resolveIntents`: listed intents, then those of runs, then stored locks.

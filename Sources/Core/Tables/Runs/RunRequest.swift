@@ -1,9 +1,9 @@
 import FSEncoding
 import FSPrimitives
 
-/// Asks a shard to store a part of a `SortedRun` as intents.
+/// Asks a shard to store a part of a `SortedRun`, normally as intents.
 ///
-///     generation 4 | attempt 4, whose highest bit is `passesFence` | anchor: sized | entries: sized
+///     generation 4 | attempt 4, whose highest bit is `passesFence` | anchor: sized | entries: sized, or for a fill compressed
 package struct RunRequest: Equatable, Sendable {
   /// At least one, and at most `TransactionLimits.writtenRowsMax`.
   package var entries: SortedRun
@@ -16,10 +16,19 @@ package struct RunRequest: Equatable, Sendable {
   package var anchor: [UInt8]
   /// See `RowWrite.passesFence`.
   package var passesFence = false
+  /// Whether the shard may store the entries as rows at once (Docs/Decisions/0356). Needs cluster version 4. The sender promises:
+  ///
+  /// - All entries are puts, and the transaction has not written their keys before.
+  /// - The table is the storage of an index. It is read only by this transaction, or after its commit.
+  /// - If the run is rolled back, the table is never used.
+  /// - The transaction reads at no snapshot before its begin.
+  package var isFill = false
 
   private static var passesFenceFlag: UInt32 { 1 << 31 }
   /// The first byte of the action, and of its response.
   static let tag: UInt8 = 102
+  /// The first byte of a fill.
+  static let fillTag: UInt8 = 165
 
   package init(_ entries: SortedRun, generation: UInt32, attempt: UInt32, anchor: [UInt8]) {
     self.entries = entries
@@ -32,16 +41,17 @@ package struct RunRequest: Equatable, Sendable {
     writer.write(generation)
     writer.write(attempt | (passesFence ? Self.passesFenceFlag : 0))
     writer.writeSized(anchor)
-    entries.encode(into: &writer)
+    if isFill { entries.encodeCompressed(into: &writer) } else { entries.encode(into: &writer) }
   }
 
-  init(from reader: inout ByteReader) throws(DecodeError) {
+  init(from reader: inout ByteReader, isFill: Bool) throws(DecodeError) {
+    self.isFill = isFill
     generation = try reader.read()
     let flagged: UInt32 = try reader.read()
     attempt = flagged & ~Self.passesFenceFlag
     passesFence = flagged != attempt
     anchor = try reader.readKey()
-    entries = try SortedRun(from: &reader)
+    if isFill { entries = try SortedRun(compressedIn: &reader) } else { entries = try SortedRun(from: &reader) }
   }
 }
 

@@ -15,6 +15,8 @@ import FSStore
 ///     an intent of this run                            nothing to do: the command is a repetition
 ///     an earlier intent of this transaction            stored             a duplicate, unless that intent deletes the row
 ///     a committed version                              stored             a duplicate
+///
+/// The entries of a fill become rows instead, unless the shard captures changes (Docs/Decisions/0356).
 struct RunStager {
   let area: StagingArea
 
@@ -36,7 +38,9 @@ struct RunStager {
   }
 
   /// Stages a valid run, all of whose rows belong to this shard.
-  func stage(_ run: RunRequest, _ request: ShardRequest) throws(PrepareFailure) -> ShardResponse {
+  func stage(_ run: RunRequest, _ request: ShardRequest, _ version: Timestamp) throws(PrepareFailure)
+    -> ShardResponse
+  {
     let id = request.transaction
     let first = run.entries.firstKey
     let all = try staging { () throws(PageMissing) in try transactions.participants() }
@@ -50,25 +54,68 @@ struct RunStager {
     let holder = try staging { () throws(PageMissing) in try locks.lockHolder(of: run.entries.table) }
     guard holder?.id ?? id == id else { return .staged(RunResponse(area.shard, count: 0, isBlocked: true)) }
 
+    let response: RunResponse
+    if run.isFill, id.begin < version, Self.storesFillsAsRows(in: area.applied) {
+      try storeRows(run.entries, at: id.begin)
+      response = RunResponse(area.shard, count: run.entries.count)
+    } else {
+      response = try storeIntents(run, request, for: &own, among: all)
+    }
+    guard response.count > 0 else { return .staged(response) }
+    own.cover(first)
+    own.cover(run.entries.lastKey)
+    own.runAttempt = run.attempt
+    if run.isFill { own.hasFills = true }
+    try transactionEntries.save(own)
+    return .staged(response)
+  }
+
+  /// A consumer takes its snapshot after the capture has started. It therefore finds the rows of earlier fills in that snapshot, and
+  /// gets the intents of later ones as changes at the commit.
+  static func storesFillsAsRows(in applied: ShardView) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.fillIgnoresCapture.isPlanted { return true }
+    #endif
+    return !applied.totals.changes.isCapturing
+  }
+
+  /// Adds the rows that an earlier copy of the request has not. Their version is the transaction's begin, so all of its snapshots see them.
+  private func storeRows(_ entries: SortedRun, at begin: Timestamp) throws(PrepareFailure) {
+    var rows = SortedChanges(.insertion, capacity: entries.byteCount + entries.count * StoredValue.headerBytes)
+    try staging { () throws(PageMissing) in
+      var stored = try ForwardProbe(kind: StateKey.rowKind, in: area.applied)
+      try entries.bytes.withBytes { (bytes) throws(PageMissing) in
+        var offset = 0
+        while offset < bytes.count {
+          let entry = SortedRun.Entry(at: offset, in: bytes)
+          try stored.advance(to: entry.key)
+          if stored.suffix(after: entry.key, bytes: 0) == nil { rows.insertNewRow(entry.key, entry.row, at: begin) }
+          offset += entry.byteCount
+        }
+      }
+    }
+    try area.stage(rows, mayUseReserve: false)
+  }
+
+  private func storeIntents(
+    _ run: RunRequest, _ request: ShardRequest, for own: inout Participant, among all: [Participant]
+  ) throws(PrepareFailure) -> RunResponse {
     let isListed = shouldList(run.entries, of: own, among: all)
     let merge = try staging { () throws(PageMissing) in
       var merge = try RunMerge(run, request, isListed: isListed, in: area.applied)
       try merge.run()
       return merge
     }
-    guard merge.response.count > 0 else { return .staged(merge.response) }
+    guard merge.response.count > 0 else { return merge.response }
     for changes in [merge.intents, merge.list] {
       try area.stage(changes, mayUseReserve: !run.entries.addsData)
       area.buffers.staging.transactions.bytes += UInt64(changes.byteCount)
     }
-    let extent = RunExtent(first: first, last: run.entries.lastKey)
-    if !isListed, !merge.intents.isEmpty { try add(extent, to: &own) }
-    own.cover(extent.first)
-    own.cover(extent.last)
+    if !isListed, !merge.intents.isEmpty {
+      try add(RunExtent(first: run.entries.firstKey, last: run.entries.lastKey), to: &own)
+    }
     own.intents += UInt64(merge.intents.count)
-    own.runAttempt = run.attempt
-    try transactionEntries.save(own)
-    return .staged(merge.response)
+    return merge.response
   }
 
   /// Resolving an extent skips the intents of other transactions within it. Beside a much larger load, a list is cheaper.

@@ -8,6 +8,10 @@ import FSStore
 ///
 ///     kind 1 | key length 2 | row length 4 | state key | row          little-endian
 ///
+/// A fill (`RunRequest.isFill`) is sent in a compressed form, which omits the prefixes that an entry shares with the one before it:
+///
+///     size of the buffer: varint | for each entry: shared key bytes: varint | rest: sized | shared row bytes: varint | rest: sized
+///
 /// Invariant: the keys ascend strictly and belong to one table.
 package struct SortedRun: Equatable, Sendable {
   package enum Kind: UInt8, Sendable {
@@ -43,6 +47,8 @@ package struct SortedRun: Equatable, Sendable {
   private var lastOffset = 0
   /// Whether any entry is not a deletion.
   private(set) var addsData = false
+  /// Whether the session allows the run to be sent as a fill. See `RunRequest.isFill` for what it promises. Parts do not inherit this.
+  package var mayBeFill = false
 
   package static var entryHeaderBytes: Int { 7 }
 
@@ -144,9 +150,76 @@ package struct SortedRun: Equatable, Sendable {
 
   func encode(into writer: inout ByteWriter) { writer.writeSized(bytes) }
 
+  /// The longest prefixes that the compressed form omits. An entry takes at least four bytes in it, so its size bounds that of the run.
+  private static var sharedKeyBytesMax: Int { 96 }
+  private static var sharedRowBytesMax: Int { 16 }
+  private static var expansionMax: Int { (entryHeaderBytes + sharedKeyBytesMax + sharedRowBytesMax) / 4 + 1 }
+
+  /// Writes the compressed form. All entries must be puts.
+  func encodeCompressed(into writer: inout ByteWriter) {
+    writer.writeVarint(UInt64(byteCount))
+    writer.writeFields(bytesMax: byteCount + count * 4 * FieldWriter.varintBytesMax) { fields in
+      var key = UnsafeRawBufferPointer(start: nil, count: 0)
+      var row = key
+      countWhile { entry in
+        precondition(entry.kind == .put, "a fill has only puts")
+        Self.write(entry.key, after: key, to: &fields)
+        Self.write(entry.row, after: row, to: &fields)
+        key = entry.key.part(0, min(entry.key.count, Self.sharedKeyBytesMax))
+        row = entry.row.part(0, min(entry.row.count, Self.sharedRowBytesMax))
+        return true
+      }
+    }
+  }
+
+  @inline(__always) private static func write(
+    _ field: UnsafeRawBufferPointer, after previous: UnsafeRawBufferPointer, to fields: inout FieldWriter
+  ) {
+    let shared = field.sharedPrefixBytes(with: previous)
+    fields.writeVarint(UInt64(shared))
+    fields.writeVarint(UInt64(field.count - shared))
+    fields.writeBytes(field.rest(shared))
+  }
+
   /// Decodes a run that fits into one command. Throws unless it has an entry and the invariant holds.
   init(from reader: inout ByteReader) throws(DecodeError) {
-    let source = try reader.readSized(limit: TableLimits.commandBytesMax)
+    try self.init(validating: try reader.readSized(limit: TableLimits.commandBytesMax))
+  }
+
+  /// The same for the compressed form.
+  init(compressedIn reader: inout ByteReader) throws(DecodeError) {
+    let byteCount = try reader.readCount(1...TableLimits.commandBytesMax)
+    guard byteCount <= Self.expansionMax * reader.remaining else { throw .truncated }
+    let buffer = UnsafeMutableRawPointer.allocate(byteCount: byteCount, alignment: 8)
+    defer { buffer.deallocate() }
+    let whole = UnsafeRawBufferPointer(start: buffer, count: byteCount)
+    var fields = FieldWriter(buffer, capacity: byteCount)
+    var key = whole.part(0, 0)
+    var row = key
+    while fields.remaining > 0 {
+      let sharedKey = key.part(0, try reader.readCount(0...key.count))
+      let restOfKey = try reader.readSized(limit: StateKey.bytesMax - sharedKey.count)
+      let sharedRow = row.part(0, try reader.readCount(0...row.count))
+      let restOfRow = try reader.readSized(limit: TableLimits.rowBytesMax - sharedRow.count)
+      let keyBytes = sharedKey.count + restOfKey.count
+      let rowBytes = sharedRow.count + restOfRow.count
+      guard Self.entryHeaderBytes + keyBytes + rowBytes <= fields.remaining else {
+        throw .invalid("a run that is larger than its stated size")
+      }
+      fields.write(Kind.put.rawValue)
+      fields.write(UInt16(keyBytes))
+      fields.write(UInt32(rowBytes))
+      key = whole.part(fields.count, min(keyBytes, Self.sharedKeyBytesMax))
+      row = whole.part(fields.count + keyBytes, min(rowBytes, Self.sharedRowBytesMax))
+      fields.writeBytes(sharedKey)
+      fields.writeBytes(restOfKey)
+      fields.writeBytes(sharedRow)
+      fields.writeBytes(restOfRow)
+    }
+    try self.init(validating: whole)
+  }
+
+  private init(validating source: UnsafeRawBufferPointer) throws(DecodeError) {
     var entries = ByteReader(source)
     var previous: UnsafeRawBufferPointer?
     repeat {

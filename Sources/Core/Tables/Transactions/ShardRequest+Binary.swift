@@ -46,7 +46,7 @@ extension ShardRequest {
       writer.writeVarint(kind | (write.prepares ? 1 : 0))
       write.part?.encode(into: &writer)
     case .stage(let run):
-      writer.write(RunRequest.tag)
+      writer.write(run.isFill ? RunRequest.fillTag : RunRequest.tag)
       run.encode(into: &writer)
     case .commit(let writes, let checks):
       preparedParts?.encode(into: &writer)
@@ -180,7 +180,8 @@ extension ShardRequest.Action {
       write.storesLocks = flags & 4 != 0
       if flags & 8 != 0 { write.part = try CommitPart(from: &reader) }
       self = .write(write)
-    case RunRequest.tag: self = .stage(try RunRequest(from: &reader))
+    case RunRequest.tag: self = .stage(try RunRequest(from: &reader, isFill: false))
+    case RunRequest.fillTag: self = .stage(try RunRequest(from: &reader, isFill: true))
     case CommitView.tag: self = try CommitView(from: &reader).copied
     case 9:
       let (anchor, timestamp) = (try reader.readKey(), try reader.readTimestamp())

@@ -67,7 +67,7 @@ struct TransactionCommands {
       guard area.state.owns(run.entries.lastKey) else { return .transaction(id, .wrongShard) }
       let stager = RunStager(area: area)
       guard stager.isValid(run.entries) else { return .malformed }
-      response = rejectsClientWrites ? .fenced : try stager.stage(run, request)
+      response = rejectsClientWrites ? .fenced : try stager.stage(run, request, version)
     case .commit: preconditionFailure("a commit that can be decoded has a view")
     case .decide(let decision):
       guard decision.timestamp ?? .zero < version else { return .malformed }
@@ -248,8 +248,16 @@ struct TransactionCommands {
       #if PLANTED_BUGS
         if PlantedBug.resolutionBelowCommit.isPlanted, isPart, own.part != nil { own.committedAt = own.preparedAt }
       #endif
+      if own.hasFills { try rejectLateFills(of: own) }
     }
     try resolveIntents(of: &own, request.intentsMax, version)
+  }
+
+  /// Records the outcome in a shard other than the anchor. A delayed fill would otherwise be applied after the participant is gone, and
+  /// would bring back a row that has been deleted. Delayed intents need no such record, because they are never committed.
+  private func rejectLateFills(of own: Participant) throws(PrepareFailure) {
+    guard try staging({ () throws(PageMissing) in try transactions.recordedStatus(of: own.id) }) == nil else { return }
+    try transactionEntries.record(own.id, committedAt: own.committedAt)
   }
 
   /// Applies or discards the participant's first intents, the listed ones before those of its runs, and saves the participant.

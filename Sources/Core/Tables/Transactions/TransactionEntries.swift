@@ -210,7 +210,7 @@ extension TransactionRecord {
 /// A shard's part in a transaction that has stored intents there. It exists until the intents are resolved and, at the
 /// anchor, until all other participants have recorded the commit.
 ///
-///     id 16 | anchor, lowest, highest: sized | intents 8 | prepared at 8 | flags 1 (1: decided, 2: has stored locks, 4: has a part)
+///     id 16 | anchor, lowest, highest: sized | intents 8 | prepared at 8 | flags 1 (1: decided, 2: has stored locks, 4: has a part, 8: has fills)
 ///         | with stored locks, their number 8 | with a part, the `CommitPart` | committed at 8
 ///         | discarded generations | keys of the other participants | with table locks or runs, the locked tables
 ///         | with runs, their attempt 4
@@ -234,6 +234,8 @@ package struct Participant: Equatable, Sendable {
   package internal(set) var others: [[UInt8]] = []
   /// The highest `RunRequest.attempt` so far. Nil if the transaction has sent no run to this shard.
   var runAttempt: UInt32?
+  /// Whether one of its runs was a fill (`RunRequest.isFill`), whichever way the shard has stored it.
+  var hasFills = false
   /// The part of a parallel commit that was prepared at `preparedAt`, without its locks.
   var part: CommitPart?
 
@@ -296,7 +298,7 @@ package struct Participant: Equatable, Sendable {
     writer.writeSized(highest)
     writer.write(intents)
     writer.writeTimestamp(preparedAt)
-    let flags: UInt8 = (isDecided ? 1 : 0) | (storedLocks > 0 ? 2 : 0)
+    let flags: UInt8 = (isDecided ? 1 : 0) | (storedLocks > 0 ? 2 : 0) | (hasFills ? 8 : 0)
     writer.write(part == nil ? flags : flags | 4)
     if storedLocks > 0 { writer.write(storedLocks) }
     part?.encode(into: &writer)
@@ -315,8 +317,9 @@ package struct Participant: Equatable, Sendable {
       id = try TransactionID(from: &reader)
       (anchor, lowest, highest) = (try reader.readKey(), try reader.readKey(), try reader.readKey())
       (intents, preparedAt) = (try reader.read(), try reader.readTimestamp())
-      let flags = try reader.readCount(0...7)
+      let flags = try reader.readCount(0...15)
       isDecided = flags & 1 != 0
+      hasFills = flags & 8 != 0
       if flags & 2 != 0 { storedLocks = try reader.read() }
       if flags & 4 != 0 { part = try CommitPart(from: &reader) }
       committedAt = try reader.readTimestamp()

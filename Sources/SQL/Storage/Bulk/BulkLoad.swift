@@ -35,6 +35,8 @@ package struct LoadSettings: Sendable {
 ///
 /// The index entries of a large UPDATE or DELETE always take the second route, and include deletions (Docs/Decisions/0283).
 ///
+/// The entries of a new index are sent as fills, which need no intents, unless they overlap earlier runs (Docs/Decisions/0356).
+///
 /// Invariant: a table's entries are sent all at once. Of two equal keys, the one that is sent later thus has the higher ordinal.
 package final class BulkLoad {
   /// One stored table.
@@ -48,6 +50,9 @@ package final class BulkLoad {
     /// Whether all entries that have left the buffer came in key order.
     var isInOrder = true
     var lastKey: [UInt8] = []
+    /// See `fillNewIndex`.
+    var isNewIndex = false
+    var hasSentEntries = false
 
     init(isUnique: Bool, _ account: MemoryAccount) {
       self.isUnique = isUnique
@@ -94,6 +99,13 @@ package final class BulkLoad {
   package func addTarget(isUnique: Bool) -> Int {
     targets.append(Target(isUnique: isUnique, environment.memory))
     return targets.count - 1
+  }
+
+  /// Declares that a stored table belongs to an index that the current statement has created, and that nothing else writes before the
+  /// load has finished. If the load fails or is rolled back, the table must never be used, because it may keep the entries.
+  package func fillNewIndex(_ target: Int) {
+    // The entries get the version of the transaction's begin, and an imported snapshot is older.
+    targets[target].isNewIndex = environment.storage.fixedSnapshot == nil
   }
 
   package func buffer(of target: Int) -> EntryBuffer { targets[target].buffer }
@@ -170,7 +182,9 @@ package final class BulkLoad {
     let sender = chooseSender()
     target.isInOrder = target.continuesInOrder
     try buffer.sort(environment)
-    sender.begin(target: number, isUnique: target.isUnique)
+    let isFill = target.isNewIndex && (target.isInOrder || !target.hasSentEntries)
+    target.hasSentEntries = true
+    sender.begin(target: number, isUnique: target.isUnique, isFill: isFill)
     if let spill = target.spill {
       try spill.merge(with: buffer) { try sender.add($0) }
     } else {

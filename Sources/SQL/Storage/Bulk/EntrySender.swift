@@ -42,6 +42,8 @@ package final class EntrySender {
 
   private var piece = Piece()
   private var kind = SortedRun.Kind.put
+  /// Whether the current list is sent as fills. Its keys are new, so a duplicate can only be next to its twin.
+  private var isFill = false
   /// The last key since `begin`.
   private let lastKey = UnsafeMutableRawBufferPointer.allocate(byteCount: StateKey.bytesMax, alignment: 16)
   private var lastKeyBytes = 0
@@ -64,10 +66,13 @@ package final class EntrySender {
   func ignoreEntries(from ordinal: Int) { ignoredOrdinal = min(ignoredOrdinal, ordinal) }
 
   /// Starts a sorted list of entries for one stored table. Equal keys must come by ascending ordinal.
-  func begin(target: Int, isUnique: Bool) {
+  ///
+  /// With `isFill`, the conditions of `RunRequest.isFill` hold.
+  func begin(target: Int, isUnique: Bool, isFill: Bool) {
     precondition(piece.run.isEmpty && heldDeletion == nil, "the previous list has been ended")
     piece.target = target
     kind = isUnique ? .insert : .put
+    self.isFill = isFill && usesRuns
     lastKeyBytes = 0
   }
 
@@ -77,7 +82,7 @@ package final class EntrySender {
     guard !entry.isDeletion, heldDeletion == nil else { return try addBesideDeletion(entry, isRepeated: isRepeated) }
     guard !isRepeated else { return noteRepeated(entry) }
     remember(entry.key)
-    try append(entry, as: kind)
+    try append(entry, as: isFill ? .put : kind)
   }
 
   /// Writes the entries that have been added. It ends a list.
@@ -89,6 +94,9 @@ package final class EntrySender {
     try sendPiece()
   }
 
+  /// Whether a shard or a lock can reject an entry of the current list.
+  private var mayBeRejected: Bool { kind == .insert && !isFill }
+
   private var previousKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(lastKey).part(0, lastKeyBytes) }
 
   @inline(__always) private func remember(_ key: UnsafeRawBufferPointer) {
@@ -98,7 +106,7 @@ package final class EntrySender {
 
   /// Adds an entry that is a deletion, or follows one.
   @inline(never) private func addBesideDeletion(_ entry: LoadEntry, isRepeated: Bool) throws {
-    precondition(usesRuns, "deletions are sent only in runs")
+    precondition(usesRuns && !isFill, "deletions are sent only in runs of intents")
     if !isRepeated {
       try appendHeldDeletion()
       remember(entry.key)
@@ -119,8 +127,9 @@ package final class EntrySender {
   @inline(__always) private func append(_ entry: LoadEntry, as entryKind: SortedRun.Kind) throws {
     if usesRuns, piece.run.isEmpty {
       piece.run = SortedRun(capacity: runBytes + SortedRun.entryHeaderBytes + entry.byteCount)
+      piece.run.mayBeFill = isFill
     }
-    if kind == .insert {
+    if mayBeRejected {
       if !entry.note.isEmpty { piece.notes[piece.run.count] = [UInt8](copying: entry.note) }
       piece.ordinals.append(entry.ordinal)
     }
@@ -138,7 +147,7 @@ package final class EntrySender {
       return
     }
     let number = try environment.storage.stage([full.run])
-    if kind == .insert { unfinished.append((number, full)) }
+    if mayBeRejected { unfinished.append((number, full)) }
     collectDuplicates()
   }
 

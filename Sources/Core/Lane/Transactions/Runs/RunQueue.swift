@@ -36,6 +36,9 @@ final class RunQueue {
       range = entries.range
     }
 
+    /// See `SortedRun.mayBeFill`.
+    var mayBeFill: Bool { entries.mayBeFill }
+
     fileprivate var isFinished: Bool { cutCount == entries.count && partsInFlight == 0 }
     /// The share of the window. The constant also limits the number of small runs.
     fileprivate var weight: Int { entries.byteCount + 4_096 }
@@ -66,6 +69,9 @@ final class RunQueue {
   var waiter: (() -> Void)?
   /// Whether a timer will wake the waiter.
   var hasTimer = false
+  /// The most rows in a part of a fill. A leader beside active clients stores only the head of a large part, and the rest then arrives
+  /// after later parts. Rows that are inserted out of order leave their pages half full, so parts follow the size that the leader takes.
+  private var fillRowsMax = TransactionLimits.writtenRowsMax
 
   private static let partsInFlightMax = 8
   private static let partBytesMax = 128 << 10
@@ -100,7 +106,8 @@ final class RunQueue {
         continue
       }
       let end = shardEnd(KeyRange(lower: run.entries.key(at: run.cutBytes), upper: run.range.upper))
-      let entries = run.entries.part(from: run.cutBytes, countMax: countMax, bytesMax: Self.partBytesMax, before: end)
+      let rowsMax = run.mayBeFill ? min(countMax, fillRowsMax) : countMax
+      let entries = run.entries.part(from: run.cutBytes, countMax: rowsMax, bytesMax: Self.partBytesMax, before: end)
       let part = Part(run: run, entries: entries, position: run.cutCount)
       run.cutBytes += entries.byteCount
       run.cutCount += entries.count
@@ -113,6 +120,9 @@ final class RunQueue {
   /// Records a shard's response to a part of a run that is not abandoned. Returns the rest of the part, or nil if it is finished.
   func record(_ response: RunResponse, to part: Part) -> Part? {
     part.run.duplicates += response.duplicates.map { part.position + $0 }
+    if part.run.mayBeFill, response.count > 0 {
+      fillRowsMax = response.count < part.entries.count ? response.count : fillRowsMax + 1
+    }
     guard response.count >= part.entries.count else {
       return Part(
         run: part.run, entries: part.entries.dropFirst(response.count), position: part.position + response.count)

@@ -98,8 +98,9 @@ package final class RunSender {
 
   private func send(_ part: RunQueue.Part, in transaction: Transaction, until limit: Instant) {
     guard !part.run.isAbandoned, let queue = transaction.runs, let anchor = transaction.anchor else { return }
-    let run = RunRequest(
+    var run = RunRequest(
       part.entries, generation: part.run.generation, attempt: queue.attempt, anchor: StateKey.routingPrefix(anchor))
+    run.isFill = part.run.mayBeFill && lane.catalog.clusterVersion >= .fourth
     let request = transaction.request(.stage(run))
     client.send(request, until: lane.now + Self.requestTime) { [self] result in
       if case .success(.staged(let response)) = result, response.count > 0 {

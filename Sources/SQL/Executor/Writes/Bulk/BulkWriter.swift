@@ -100,6 +100,11 @@ final class BulkWriter {
     return table.columns.indices.filter { covered.contains($0) || used.contains(table.columns[$0].id) }
   }
 
+  /// Declares that the current statement has created the storage of all indexes. See `BulkLoad.fillNewIndex`.
+  func fillNewIndexes() {
+    for number in targets.indices where targets[number].index != nil { load.fillNewIndex(number) }
+  }
+
   /// Whether `finish` is certain to return a duplicate, so that further rows are of no use.
   var hasDuplicate: Bool { load.hasDuplicate }
 

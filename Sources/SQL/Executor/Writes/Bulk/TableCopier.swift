@@ -103,9 +103,9 @@ package struct TableCopier {
     }
   }
 
-  /// Fills the only index of the rules, which must be empty. Throws `FailedRow` or `DuplicateKey`.
+  /// Fills the only index of the rules, whose storage the current statement has created. Throws `FailedRow` or `DuplicateKey`.
   package func fillIndex(_ rules: TableRules, asOwner: OwnerScope) throws {
-    _ = try addEntries(rules, in: layout.wholeRange, rowsMax: .max, validation, asOwner: asOwner)
+    _ = try addEntries(rules, in: layout.wholeRange, rowsMax: .max, validation, isNew: true, asOwner: asOwner)
   }
 
   /// Like `fillIndex`, for about `rowsMax` rows at the start of a range. Other transactions may change them, but the commit then fails.
@@ -122,18 +122,21 @@ package struct TableCopier {
   }
 
   private func addEntries(
-    _ rules: TableRules, in range: KeyRange, rowsMax: Int, _ validation: ReadValidation, asOwner: OwnerScope
+    _ rules: TableRules, in range: KeyRange, rowsMax: Int, _ validation: ReadValidation, isNew: Bool = false,
+    asOwner: OwnerScope
   ) throws -> (rows: Int, rest: KeyRange?) {
     precondition(rules.indexes.count == 1, "one index is filled at a time")
     let positions = BulkWriter.positions(for: rules.indexes[0].index, of: rules.table)
     let reader = try TableReader(
       layout, range: range, positions: positions, wantsKeys: true, validation: validation, context.environment)
+    if isNew { reader.beginReadingAhead() }
     guard let keys = reader.keys else { preconditionFailure("the reader has the keys that it was asked for") }
     let columns = allPositions.map { positions.firstIndex(of: $0).map { reader.vectors[$0] } }
     // The change of an empty table stays on the lane, which a writer would leave.
     var batch = try reader.next(wanted: rowsMax)
     guard batch != nil else { return (0, nil) }
     let writer = try BulkWriter(rules, columns: columns, writesRows: false, areRowsNew: false, context)
+    if isNew { writer.fillNewIndexes() }
     var total = 0
     while !writer.hasDuplicate, let count = batch {
       var failure: RowFailure?
@@ -154,8 +157,10 @@ package struct TableCopier {
     return try reader.decode(key: key, row: row, in: layout, from: .snapshot, context.environment)
   }
 
-  /// Writes the rows to the empty table of the rules, and to its indexes. `computed` has an expression for each new column over
-  /// the ids of the old ones; without it, the columns stay the same. Only the entries are computed `asOwner`.
+  /// Writes the rows to the table of the rules and to its indexes, whose storage the current statement has created.
+  ///
+  /// `computed` has an expression for each new column over the ids of the old ones; without it, the columns stay the same. Only the entries
+  /// are computed `asOwner`.
   ///
   /// Throws `FailedRow`, `DuplicateKey`, and the violations of the rules' NOT NULL and CHECK constraints.
   package func copy(to rules: TableRules, computed: (ids: [ColumnID], list: [Expression])?, asOwner: OwnerScope) throws
@@ -167,6 +172,7 @@ package struct TableCopier {
     let new = VectorSet(rules.columns)
     let checker = try BatchChecker(rules, rows: new, isExisting: true, context)
     let writer = try BulkWriter(rules, columns: new.vectors, writesRows: true, areRowsNew: false, context)
+    writer.fillNewIndexes()
     var total = 0
     while !writer.hasDuplicate, let count = try reader.next() {
       Self.share(reader.vectors, count: count, with: old)
