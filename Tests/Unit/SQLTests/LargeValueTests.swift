@@ -176,8 +176,8 @@ import Testing
 
   // MARK: - The real limits
 
-  @Test func aRowOfManyMediumValuesIsStored() {
-    let node = MemoryNode()
+  @Test(arguments: [false, true]) func aRowOfManyMediumValuesIsStored(isFinalized: Bool) {
+    let node = MemoryNode(isFinalized: isFinalized)
     let columns = (1...300).map { "c\($0)" }
     node.run("create table t (\(columns.map { $0 + " text" }.joined(separator: ", ")))")
     #expect(
@@ -185,7 +185,73 @@ import Testing
         "INSERT 0 1"
       ])
     #expect(node.run("select length(c1), length(c300) from t") == ["4000|4000"])
-    #expect((1..<100).contains(chunkKeys(in: node).count))
+    #expect((isFinalized ? 300..<301 : 1..<100).contains(chunkKeys(in: node).count))
+  }
+
+  /// Returns an expression for a `bytea` that does not compress. The size is a multiple of 16.
+  private static func noise(_ bytes: Int) -> String {
+    "(select decode(string_agg(md5(g::text), ''), 'hex') from generate_series(1, \(bytes / 16)) g)"
+  }
+
+  private static func run(_ bytes: Int) -> String { "repeat('x', \(bytes))::bytea" }
+
+  @Test(arguments: [
+    (run(2_000), "default", 0), (run(2_100), "default", 1), (run(60_000), "default", 1), (noise(3_840), "default", 0),
+    (noise(4_096), "default", 2), (noise(20_000), "default", 6), (run(20_000), "plain", 0), (run(20_000), "main", 0),
+    (run(20_000), "external", 6), (run(70_000), "plain", 1),
+  ])
+  func aMediumValueLeavesItsRow(_ value: String, storage: String, chunks: Int) {
+    let node = MemoryNode()
+    node.run("create table t (k integer primary key, v bytea); alter table t alter v set storage \(storage)")
+    node.run("insert into t values (1, \(value))")
+    #expect(chunkKeys(in: node).count == chunks)
+    #expect(node.run("select v = \(value) from t") == ["t"])
+  }
+
+  @Test func theChunksOfMediumValuesFitInLeaves() {
+    let node = MemoryNode()
+    node.run("create table t (v bytea)")
+    let values = [
+      Self.noise(65_536), "encode(\(Self.noise(30_000)), 'hex')::bytea", "\(Self.run(40_000)) || \(Self.noise(20_000))",
+    ]
+    for value in values {
+      node.run("truncate t; insert into t values (\(value))")
+      #expect(storedRows(in: node).count > 2 && storedRows(in: node).allSatisfy { $0.row.count < 4_000 }, "\(value)")
+      #expect(node.run("select v = \(value) from t") == ["t"], "\(value)")
+    }
+  }
+
+  @Test func embeddingsAndKeysStayInTheirRows() {
+    let node = MemoryNode()
+    node.run("create extension vector")
+    node.run("create table t (k text primary key, v vector(1536), body text)")
+    node.run("insert into t values (repeat('k', 2500), array_fill(1, array[1536])::vector, 'short')")
+    #expect(storedRows(in: node).count == 1)
+    node.run("update t set body = repeat('b', 3000)")
+    #expect(chunkKeys(in: node).count == 1)
+    node.run("alter table t alter v set storage external")
+    node.run("update t set v = v")
+    #expect(chunkKeys(in: node).count == 3)
+  }
+
+  @Test func mediumValuesStayInTheirRowsUntilVersion4() {
+    let node = MemoryNode(isFinalized: false)
+    node.run("create table t (k integer primary key, n integer, v text); alter table t alter v set storage external")
+    node.run("insert into t select g, 0, repeat('x', 200 * g) from generate_series(1, 300) g; update t set n = 1")
+    #expect(storedRows(in: node).count == 300)
+    #expect(storedRows(in: node).allSatisfy { KeyValueTable.value(in: $0.row).first == StoredCell.rowFormat })
+    node.raiseClusterVersion(to: .fourth)
+    node.run("update t set n = 2 where k = 100")
+    #expect(chunkKeys(in: node).count == 6)
+    #expect(node.run("select sum(length(v)) from t") == ["9030000"])
+  }
+
+  @Test func theStatisticsOfAnExpressionIncludeMediumValues() {
+    let node = MemoryNode()
+    node.run("create table t (v text); create index by_length on t (length(v))")
+    node.run("insert into t select repeat('x', 5000 + g % 2) from generate_series(1, 300) g")
+    node.run("analyze t")
+    #expect(node.run("explain select 1 from t where length(v) = 5000").first?.contains("rows=150 ") == true)
   }
 
   @Test func anIndexEntryCannotIncludeAValueOverItsLimit() {

@@ -1,6 +1,6 @@
 """Tests values that are stored outside their rows, through PostgreSQL's protocol, the row API and change feeds.
 
-test_backup.py and test_standby.py have the tests for backups and the standby.
+test_medium_values.py has generated tests of values up to 64 KiB. test_backup.py and test_standby.py have the tests for backups and the standby.
 """
 
 import base64
@@ -128,6 +128,10 @@ class Values:
         self.cluster.wait(lambda: marker not in storage.call("GET", "/v1/tables").body.decode(), "the sweeper has run")
         self.assertEqual(self.feed("subscription=late"), expected)
         self.client.call("DELETE", "/v1/subscriptions/late")
+
+
+class Kilobytes(Values, Case):
+    size = 20_000
 
 
 class Megabytes(Values, Case):

@@ -19,6 +19,7 @@ class Cursors(SessionCase):
     def setUp(self):
         super().setUp()
         self.execute("create table t (id int primary key, k int, n int, pad text); create index on t (k);"
+                     "alter table t alter pad set storage plain;"
                      "insert into t select g, g, 0 from generate_series(1, 1500) g")
 
     def test_another_statement_does_not_compute_the_remaining_rows(self):
@@ -78,6 +79,7 @@ class WideRows(SessionCase):
     def setUp(self):
         super().setUp()
         self.execute("create table w (id int primary key, a text not null, n int check (n >= 0), b jsonb, m int unique, gone int)")
+        self.execute("alter table w alter a set storage plain")
         self.execute("insert into w select id, repeat('x', size), nullif(id %% 5, 0), to_jsonb(repeat('y', 200)), id, 1 "
                      "from unnest(%s::int[]) with ordinality s (size, id)", [self.SIZES])
         self.model = [{"id": id, "length(a)": size, "n": id % 5 or None, "b": "y" * 200, "m": id} for id, size in enumerate(self.SIZES, 1)]

@@ -159,6 +159,21 @@ class Slots(Case):
             '{"change":[{"kind":"insert","schema":"public","table":"t","columnnames":["id","v"],"columntypes":["integer","text"],'
             '"columnvalues":[1,"it\'s"]}]}'])
 
+    def test_an_unchanged_medium_value_is_sent_in_full(self):
+        for plugin in ("test_decoding", "wal2json"):
+            self.a.execute(f"select pg_create_logical_replication_slot('medium_{plugin}', '{plugin}')")
+        # Each value is gone from the table when the slots are read, and the last one has never been visible.
+        first, second, brief = "ab" * 1500, os.urandom(10_000).hex(), "cd" * 30_000
+        self.assert_decodes(
+            ("alter table t add n int",),
+            (f"insert into t values (1, '{first}', 0), (2, '{second}', 0)", f"I t 1,{first},0", f"I t 2,{second},0"),
+            ("update t set n = 1", f"U t 1,{first},1", f"U t 2,{second},1"),
+            (f"update t set v = '{brief}' where id = 1; update t set n = 2 where id = 1; delete from t",
+             f"U t 1,{brief},1", f"U t 1,{brief},2", "D t 1,,", "D t 2,,"))
+        for plugin in ("test_decoding", "wal2json"):
+            text = value(self.b, f"string_agg(data, ' ') from pg_logical_slot_get_changes('medium_{plugin}', null, null)")
+            self.assertEqual([text.count(sent) for sent in (first, second, brief)], [2, 2, 2], plugin)
+
     def test_a_replication_connection_is_judged_by_its_login_role(self):
         self.a.execute("create role tenant; create role streamer replication; create role member login in role streamer")
         self.a.execute(f"alter database {self.name} set role = tenant; alter role member set role = streamer")

@@ -76,6 +76,7 @@ class ExactSearch(unittest.TestCase):
         writer = self.connect()
         writer.execute("""
             create table page (id int primary key, body text, v vector);
+            alter table page alter body set storage plain;
             insert into page select n, repeat('x', case when n % 97 = 0 then 20000 when n % 31 = 0 then 6000 else 1100 end),
                                     array[n % 485 * 7 + n / 1000.0] from generate_series(1, 1500) n""")
         search = "select id, length(body) from page where id <> 485 order by v <-> '[0]' limit 4"

@@ -128,13 +128,17 @@ struct TableRebuilder {
     let writes = context.writes
     let primary = try session.transaction.layout(of: table)
     let writer = try IndexWriter(rules.indexes[0], of: rules, Evaluator(context))
-    let largeValues = LargeValueReader()
+    let usedColumns = Set(index.usedColumns).union(table.primaryKey?.usedColumns ?? [])
+    func usedPointers(of row: KeyedRow) throws -> [ValuePointer] {
+      try primary.pointers(in: row.row).filter { usedColumns.contains($0.column) }
+    }
+    let readAhead = ChunkReadAhead()
+    for row in rows { readAhead.expect(try usedPointers(of: row), in: primary) }
+    let largeValues = LargeValueReader(readAhead: readAhead)
     let entries = try rows.flatMap { row in
       defer { largeValues.release() }
       var values = try primary.decodeInline(key: row.key, row: row.row)
-      let pointers = try primary.pointers(in: row.row).filter { pointer in
-        index.usedColumns.contains(pointer.column) || table.primaryKey?.usedColumns.contains(pointer.column) == true
-      }
+      let pointers = try usedPointers(of: row)
       if !pointers.isEmpty {
         let loaded = try largeValues.values(pointers, of: primary, from: .lockedRow, session.statement)
         for (pointer, value) in zip(pointers, loaded) { values[table.position(ofColumn: pointer.column)] = value }

@@ -3,7 +3,7 @@ import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
 
-/// Checks and stores `StorageHints`. PostgreSQL's rules apply although the hints have no effect, so that a dump loads there.
+/// Checks and stores `StorageHints`. PostgreSQL's rules apply although nearly all hints have no effect, so that a dump loads there.
 struct HintEditor {
   private let editor: SchemaEditor
 

@@ -16,6 +16,9 @@ final class RowRules {
   private let constraints: ConstraintCheck
   private let foreignKeys: [ForeignKeyCheck]
   private let session: CheckSession
+  private var readAhead: ChunkReadAhead?
+  /// The size of the large values that the rules may be keeping for `finishPage`.
+  private var keptBytes = 0
   private var table: TableDescriptor { layout.table }
 
   /// `skipped` has the names of rules. Throws `Rule.Failure`.
@@ -38,11 +41,18 @@ final class RowRules {
     sequences = SequenceCheck(layout, session)
   }
 
+  /// Announces the rows that are about to be checked.
+  func beginPage(_ rows: [KeyedRow]) {
+    let chunks = ChunkReadAhead()
+    for stored in rows { chunks.expect(valuesOf: stored.row, for: layout.decoder, in: layout) }
+    readAhead = chunks
+  }
+
   /// `finishPage` must follow after the last row of a page.
   func check(_ stored: KeyedRow, _ progress: inout TableProgress) throws {
     progress.rows += 1
     guard !table.isPartitioned else { return report(stored, as: rowOfPartitionedTable, &progress) }
-    let reader = LargeValueReader()
+    let reader = LargeValueReader(readAhead: readAhead)
     defer {
       reader.release()
       session.memory.releaseTransient()
@@ -62,11 +72,13 @@ final class RowRules {
     guard layout.hasPointers(stored.row) else { return }
     try addChunks(of: stored, &progress)
     // The rules must not keep the large values of many rows.
-    try finishPage(&progress)
+    keptBytes += reader.byteCount
+    if keptBytes >= LargeValueReader.batchBytes { try finishPage(&progress) }
   }
 
   /// Makes the lookups that the rules have collected.
   func finishPage(_ progress: inout TableProgress) throws {
+    keptBytes = 0
     for key in foreignKeys { try key.lookUpParents(&progress.report) }
     for case let index? in indexes { try index.findConflicts(&progress.report) }
   }

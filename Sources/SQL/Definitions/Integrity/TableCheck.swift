@@ -160,7 +160,8 @@ struct TableCheck {
   private func readPage(_ progress: inout TableProgress, _ layout: TableLayout, _ rows: RowRules) throws {
     switch progress.phase {
     case .rows:
-      let isLast = try scan(layout.wholeRange, &progress, visit: rows.check, finish: rows.finishPage)
+      let isLast = try scan(
+        layout.wholeRange, &progress, begin: rows.beginPage, visit: rows.check, finish: rows.finishPage)
       guard isLast else { return }
       progress.report.problems += try rows.sequences.problems(given: progress.extremes)
       progress.begin(phase(fromIndex: 0, rows))
@@ -207,7 +208,8 @@ struct TableCheck {
 
   /// Visits the next page of a range, or a part of it if the time is over. Returns true at the end of the range.
   private func scan(
-    _ range: KeyRange, _ progress: inout TableProgress, visit: (KeyedRow, inout TableProgress) throws -> Void,
+    _ range: KeyRange, _ progress: inout TableProgress, begin: ([KeyedRow]) -> Void = { _ in },
+    visit: (KeyedRow, inout TableProgress) throws -> Void,
     finish: (inout TableProgress) throws -> Void = { _ in }
   ) throws -> Bool {
     let resumed = range.lower.prefix(StateKey.rowPrefixBytes) + progress.position
@@ -215,6 +217,7 @@ struct TableCheck {
     let page = try transaction.storage.execute([.scan(rest, limit: Self.pageRowsMax, .never)])[0].page
     var next = page.rest?.lower
     session.node.leaveLane()
+    begin(page.rows)
     for (number, row) in page.rows.enumerated() {
       guard number == 0 || hasTime else {
         next = row.key

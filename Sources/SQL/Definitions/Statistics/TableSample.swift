@@ -85,7 +85,6 @@ struct TableSample {
   private mutating func decode(_ stored: [StoredRow]) throws {
     guard !stored.isEmpty else { return }
     var buffer: [UInt8] = []
-    var rows: [[Datum]] = []
     for (row, number, place) in stored {
       let positions = leaves[number].positions
       let own = try leaves[number].layout.decodeInline(key: row.key, row: row.row)
@@ -95,8 +94,47 @@ struct TableSample {
         else { continue }
         set(column, at: place, SampledValue(largeValueOfRow: row.key))
       }
-      if !expressions.isEmpty { rows.append(positions.map { own[$0] }) }
     }
+    if !expressions.isEmpty { try measureExpressions(of: stored) }
+    try editor.node.checkInterrupt()
+  }
+
+  /// Reads the medium values that the expressions use, and takes larger ones for null.
+  private mutating func measureExpressions(of stored: [StoredRow]) throws {
+    let used = expressions.reduce(into: Set<ColumnID>()) { $0.formUnion($1.value.freeColumns) }
+    let readAhead = ChunkReadAhead()
+    var wanted: [[(column: Int, pointer: ValuePointer)]] = []
+    for (row, number, _) in stored {
+      let leaf = leaves[number]
+      var pointers: [(column: Int, pointer: ValuePointer)] = []
+      for pointer in try leaf.layout.pointers(in: row.row)
+      where pointer.byteCount <= LargeValueSettings.mediumValueBytesMax {
+        let column = leaf.positions.firstIndex { leaf.table.columns[$0].id == pointer.column }
+        if let column, used.contains(columns[column]) { pointers.append((column, pointer)) }
+      }
+      readAhead.expect(pointers.map { $0.pointer }, in: leaf.layout)
+      wanted.append(pointers)
+    }
+    let reader = LargeValueReader(readAhead: readAhead)
+    var rows: [[Datum]] = []
+    for (index, (row, number, _)) in stored.enumerated() {
+      let leaf = leaves[number]
+      let own = try leaf.layout.decodeInline(key: row.key, row: row.row)
+      var arranged = leaf.positions.map { own[$0] }
+      let loaded = try reader.values(
+        wanted[index].map { $0.pointer }, of: leaf.layout, editor.statement,
+        fetch: editor.transaction.storage.getWithoutValidation)
+      for (place, value) in zip(wanted[index], loaded) { arranged[place.column] = value }
+      rows.append(arranged)
+      guard reader.byteCount >= LargeValueReader.batchBytes || index == stored.count - 1 else { continue }
+      evaluateExpressions(of: stored[index + 1 - rows.count...index], rows: rows)
+      rows = []
+      reader.release()
+    }
+  }
+
+  private mutating func evaluateExpressions(of stored: ArraySlice<StoredRow>, rows: [[Datum]]) {
+    var buffer: [UInt8] = []
     for (column, expression) in zip(columns.count..., expressions) where values[column] != nil {
       // The expression of a partial index need not be defined for all rows.
       let evaluator = Evaluator(ExecutionContext(editor.statement, parameters: []))
@@ -106,7 +144,6 @@ struct TableSample {
       }
       for (row, result) in zip(stored, results) { set(column, at: row.place, SampledValue(result, using: &buffer)) }
     }
-    try editor.node.checkInterrupt()
   }
 
   /// The places that this skips are set later.

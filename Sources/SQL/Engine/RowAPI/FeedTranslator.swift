@@ -151,6 +151,7 @@ final class FeedTranslator {
     {
       rest = try rows.filter(page.events, after: checkpoint, decoders, sources)[...]
     }
+    for event in rest { announce(event) }
     while jsonBytes < LargeValueReader.batchBytes, let event = rest.popFirst() {
       events += try translate(event, in: page.cursor)
     }
@@ -165,6 +166,14 @@ final class FeedTranslator {
       call.node.host.requestSweep()
     }
     return FeedPage(events.dropLast() + [.sql(drop), .checkpoint(end)], cursor: page.cursor, isLast: true)
+  }
+
+  private func announce(_ event: FeedEvent) {
+    switch event {
+    case .change(let change, let table, _), .row(let change, let table, _):
+      decoders[table.id]?.announce(change, to: values)
+    default: break
+    }
   }
 
   /// Returns nil if the stored table has no `FeedSource`. `followed` is the table of the feed's cursor.

@@ -171,12 +171,28 @@ struct RowReads {
     try query.largeValues(of: row, layout).reduce(row.row.count) { $0 + $1.pointer.byteCount }
   }
 
-  private func append(_ row: KeyedRow, in query: Query, _ layout: TableLayout, to body: inout [UInt8]) throws {
+  /// Returns nil unless some of the rows have values outside of them. Each row has the key at its position.
+  private func readAhead(
+    for rows: some Sequence<[UInt8]?>, keys: some Sequence<[UInt8]>, of query: Query, _ layout: TableLayout
+  ) throws -> ChunkReadAhead? {
+    var readAhead: ChunkReadAhead?
+    for case (let key, let row?) in zip(keys, rows) where row.withBytes(PointerRow.isFormat(ofRow:)) {
+      let values = try query.largeValues(of: KeyedRow(key: key, row: row), layout)
+      if readAhead == nil { readAhead = ChunkReadAhead() }
+      readAhead?.expect(values.map { $0.pointer }, in: query.routes?[key].layout ?? layout)
+    }
+    return readAhead
+  }
+
+  private func append(
+    _ row: KeyedRow, in query: Query, _ layout: TableLayout, readAhead: ChunkReadAhead? = nil, to body: inout [UInt8]
+  ) throws {
     if let routes = query.routes {
       try routes[row.key].append(
-        row, of: query.table, columns: query.columns, as: query.format, from: source, to: &body)
+        row, of: query.table, columns: query.columns, as: query.format, from: source, readAhead: readAhead, to: &body)
     } else {
-      try query.table.append(row, in: layout, columns: query.columns, as: query.format, from: source, to: &body)
+      try query.table.append(
+        row, in: layout, columns: query.columns, as: query.format, from: source, readAhead: readAhead, to: &body)
     }
     // A message to another node has a limit, and so has one that the lane converts for gRPC.
     guard body.count > TableLimits.pageBytesMax, query.format == .typed || call.request.client == nil else { return }
@@ -273,9 +289,6 @@ struct RowReads {
     try permit.require(.select, at: query.columns + query.table.keyPositions, of: query.table.descriptor)
     let layout = try query.layout()
     var reply = Reply(outcome: .result)
-    func append(_ row: KeyedRow, to body: inout [UInt8]) throws {
-      try self.append(row, in: query, layout, to: &body)
-    }
     switch query.target {
     case .page(let scan, let range): return try page(scan, in: range, of: query, layout)
     case .row(let values):
@@ -291,11 +304,13 @@ struct RowReads {
       query.printer.openList(&reply.body)
       for (number, part) in try list.map({ try query.stateKey($0, layout) }).chunks(ofCount: Batch.sizeMax).enumerated()
       {
-        var found = try states(part.compactMap(\.self), of: query)[...]
+        let keys = part.compactMap(\.self)
+        var found = try states(keys, of: query)[...]
+        let chunks = try readAhead(for: found.lazy.map { $0?.row }, keys: keys, of: query, layout)
         for (position, key) in part.enumerated() {
           if number > 0 || position > 0 { query.printer.separate(&reply.body) }
           if let key, let row = found.removeFirst()?.row {
-            try append(KeyedRow(key: key, row: row), to: &reply.body)
+            try append(KeyedRow(key: key, row: row), in: query, layout, readAhead: chunks, to: &reply.body)
           } else {
             query.printer.appendMissing(to: &reply.body)
           }
@@ -439,12 +454,16 @@ struct RowReads {
   ) throws -> Reply {
     var reply = Reply(outcome: .result)
     var rows = call.request.transaction?.lock == nil ? known[...] : []
+    var chunks = try readAhead(for: rows, keys: keys, of: query, primary)
     var count = 0
     var covered = 0
     query.printer.openList(&reply.body)
     for key in keys {
       guard count == 0 || reply.body.count < min(bytesMax, Self.pageBytes) else { break }
-      if rows.isEmpty { rows = try states(Array(keys[covered...].prefix(256)), of: query).map { $0?.row }[...] }
+      if rows.isEmpty {
+        rows = try states(Array(keys[covered...].prefix(256)), of: query).map { $0?.row }[...]
+        chunks = try readAhead(for: rows, keys: keys[covered...], of: query, primary)
+      }
       if let stored = rows.removeFirst() {
         let row = KeyedRow(key: key, row: stored)
         if count > 0, (query.routes?[key].layout ?? primary).hasPointers(stored),
@@ -453,7 +472,7 @@ struct RowReads {
           break
         }
         if count > 0 { query.printer.separate(&reply.body) }
-        try append(row, in: query, primary, to: &reply.body)
+        try append(row, in: query, primary, readAhead: chunks, to: &reply.body)
         count += 1
       }
       covered += 1

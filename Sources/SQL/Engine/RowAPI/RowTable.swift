@@ -351,7 +351,7 @@ final class RowTable {
   /// Decodes a stored row, and appends the columns at `positions`. Their large values are read in the session's transaction.
   func append(
     _ row: KeyedRow, in layout: TableLayout, columns positions: [Int], as format: ResponsePrinter.Format,
-    from source: LargeValueReader.Source = .snapshot, to out: inout [UInt8]
+    from source: LargeValueReader.Source = .snapshot, readAhead: ChunkReadAhead? = nil, to out: inout [UInt8]
   ) throws {
     if row.row.count > SQLLimits.smallValueBytes { statement.noteValue(bytes: row.row.count) }
     statement.charge(work: 4 * columns.count)
@@ -363,7 +363,7 @@ final class RowTable {
     if try row.row.withBytes({ try printer.append($0, of: self, columns: positions, as: format, to: &out) }) { return }
     guard layout.hasPointers(row.row) else { throw layout.corruption }
     let large = try largeValues(of: row.row, in: layout, columns: positions)
-    let reader = LargeValueReader()
+    let reader = LargeValueReader(readAhead: readAhead)
     defer { reader.release() }
     var values = try layout.decodeInline(key: row.key, row: row.row)
     let loaded = try reader.values(large.map { $0.pointer }, of: layout, from: source, statement)

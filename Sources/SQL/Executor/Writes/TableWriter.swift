@@ -76,6 +76,8 @@ package final class TableWriter {
   private var oldEntries: [IndexWriter.Entry] = []
   private var newEntries: [IndexWriter.Entry] = []
   private var buffer: [UInt8] = []
+  /// Whether the statement's `LargeValueWriter` may be keeping chunks of the staged rows back.
+  private var hasUnwrittenChunks = false
 
   /// The work of encoding one key and its row, for `WorkCounter`.
   private static let workPerKey = 16
@@ -201,7 +203,13 @@ package final class TableWriter {
       if let lastKey { try noteKey(lastKey) }
     }
     progress(nil)
+    if hasUnwrittenChunks { try writeChunks() }
     return lastKey
+  }
+
+  @inline(never) private func writeChunks() throws {
+    hasUnwrittenChunks = false
+    try context.largeValues.writeChunks()
   }
 
   /// Steps 2 and 3.
@@ -351,31 +359,64 @@ package final class TableWriter {
     return true
   }
 
-  /// Like the other `apply`, but first checks the new rows. A row with large values is processed on its own, so that only the
-  /// values of one row are in memory.
+  /// Like the other `apply`, but first checks the new rows.
   @discardableResult
   package func apply(_ changes: [Change], checking constraints: ConstraintChecker) throws -> [UInt8]? {
-    var start = 0
-    var lastKey: [UInt8]?
     for position in changes.indices where changes[position].largeValues != nil {
-      if start < position { try apply(Array(changes[start..<position]), checking: constraints) }
-      let reader = LargeValueReader()
-      defer { reader.release() }
-      lastKey = try apply([prepare(changes[position], checking: constraints, reader)])
-      start = position + 1
+      return try applyInParts(changes, checking: constraints)
     }
-    guard start < changes.count else { return lastKey }
-    let rest = start == 0 ? changes : Array(changes[start...])
-    do { try constraints.check(rest) } catch let error as SQLError where rest.contains(where: { $0.carried != nil }) {
+    guard !changes.isEmpty else { return nil }
+    try check(changes, constraints)
+    return try apply(changes)
+  }
+
+  /// Applies changes of which some have large values. A part ends when about `LargeValueReader.batchBytes` of those are in memory.
+  @inline(never) private func applyInParts(_ changes: [Change], checking constraints: ConstraintChecker) throws
+    -> [UInt8]?
+  {
+    let reader = LargeValueReader(readAhead: changes.count > 1 ? readAhead(for: changes, constraints) : nil)
+    defer { reader.release() }
+    var part: [Change] = []
+    var lastKey: [UInt8]?
+    for position in changes.indices {
+      let change = changes[position]
+      if change.largeValues == nil {
+        try check([change], constraints)
+        part.append(change)
+      } else {
+        part.append(try prepare(change, checking: constraints, reader))
+      }
+      guard reader.byteCount >= LargeValueReader.batchBytes || position == changes.count - 1 else { continue }
+      lastKey = try apply(exchange(&part, with: []))
+      reader.release()
+    }
+    return lastKey
+  }
+
+  private func readAhead(for changes: [Change], _ constraints: ConstraintChecker) -> ChunkReadAhead {
+    let readAhead = ChunkReadAhead()
+    let forUpdates = neededValues(isUpdate: true, constraints)
+    let forDeletions = neededValues(isUpdate: false, constraints)
+    for change in changes {
+      guard let values = change.largeValues else { continue }
+      readAhead.expect(values.missing(in: change, where: change.new == nil ? forDeletions : forUpdates), in: primary)
+    }
+    return readAhead
+  }
+
+  /// Checks the new rows of changes without large values.
+  @inline(__always) private func check(_ changes: [Change], _ constraints: ConstraintChecker) throws {
+    do { try constraints.check(changes) } catch let error as SQLError
+      where changes.contains(where: { $0.carried != nil })
+    {
       // The error shows the whole row, so the rows are checked again, with the values of one at a time in memory.
       guard error.state == .notNullViolation || error.state == .checkViolation else { throw error }
-      for change in rest {
+      for change in changes {
         try context.environment.checkInterrupt()
         if let new = change.new { try constraints.check([change.carried?.completing(new) ?? new]) }
       }
       throw error
     }
-    return try apply(rest)
   }
 
   /// Returns the ids of the columns that the keys, the indexes and the foreign keys need for an update or a deletion.
@@ -387,6 +428,15 @@ package final class TableWriter {
     return used
   }
 
+  /// Returns a test for the large values of an old row that the indexes, the foreign keys or the checks need.
+  private func neededValues(isUpdate: Bool, _ constraints: ConstraintChecker) -> (_ column: UInt16, _ isKept: Bool) ->
+    Bool
+  {
+    let used = usedColumns(isUpdate: isUpdate)
+    let checked = constraints.usedColumns
+    return { column, isKept in used.contains(column) || isKept && checked.contains(column) }
+  }
+
   /// Returns a change with those large values that the indexes, the foreign keys and the checks need, and checks its new row.
   package func prepare(_ original: Change, checking constraints: ConstraintChecker, _ reader: LargeValueReader) throws
     -> Change
@@ -395,15 +445,11 @@ package final class TableWriter {
       try constraints.check([original])
       return original
     }
-    let used = usedColumns(isUpdate: original.new != nil)
-    let checked = constraints.usedColumns
     func read(_ pointers: [ValuePointer]) throws -> [Datum] {
       try reader.values(pointers, of: primary, from: .lockedRow, context.environment)
     }
     var change = original
-    try largeValues.load(into: &change, with: read) { column, isKept in
-      used.contains(column) || isKept && checked.contains(column)
-    }
+    try largeValues.load(into: &change, with: read, where: neededValues(isUpdate: original.new != nil, constraints))
     do { try constraints.check([change]) } catch let error as SQLError
       where error.state == .notNullViolation || error.state == .checkViolation
     {
@@ -499,7 +545,7 @@ package final class TableWriter {
     return assignedKeyColumns.contains { !old[$0].isIdentical(to: new[$0]) }
   }
 
-  /// Returns the stored form of a new row, and writes the chunks of its new large values.
+  /// Returns the stored form of a new row, and creates the chunks of its new large values.
   private func encode(
     _ row: [Datum], replacing old: ReplacedValues?, adding carried: CarriedFields?, _ primary: TableLayout
   ) throws -> [UInt8] {
@@ -508,7 +554,8 @@ package final class TableWriter {
     guard stored.count > SQLLimits.smallValueBytes || old != nil else { return stored }
     let environment = context.environment
     environment.noteValue(bytes: stored.count)
-    guard stored.count > environment.largeValueSettings.inlineRowBytes || old != nil else { return stored }
+    guard stored.count > environment.largeValueSettings.wholeRowBytes || old != nil else { return stored }
+    hasUnwrittenChunks = true
     return try context.largeValues.store(stored, keeping: old?.kept ?? [], in: primary)
   }
 

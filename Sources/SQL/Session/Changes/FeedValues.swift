@@ -19,6 +19,8 @@ package final class FeedValues {
   private let node: NodeClient
   private let statement: StatementContext
   private let reader = LargeValueReader()
+  /// Nil until a change with large values is announced.
+  private var readAhead: ChunkReadAhead?
   /// The size of the large values that have been returned.
   package private(set) var byteCount = 0
 
@@ -27,6 +29,14 @@ package final class FeedValues {
   package init(_ node: NodeClient, _ statement: StatementContext) {
     self.node = node
     self.statement = statement
+  }
+
+  /// Announces a change, so that the medium values of many changes are read together if their table still has them.
+  package func expect(_ change: RowChange, in layout: TableLayout) {
+    for case let row? in [change.before, change.after] where layout.hasPointers(row) {
+      if readAhead == nil { readAhead = ChunkReadAhead() }
+      readAhead?.expect(valuesOf: row, for: layout.decoder, in: layout)
+    }
   }
 
   /// Returns the rows before and after a change. `snapshot` is set for a row of a snapshot, and `oldKey` if the row had another
@@ -65,6 +75,9 @@ package final class FeedValues {
     throws -> [[UInt8]?]
   {
     var found: [[UInt8]] = []
+    if let readAhead, let first = keys.first, readAhead.expects(first) {
+      found = try readAhead.chunks(keys, fetch: latest).prefix { $0 != nil }.compactMap { $0 }
+    }
     while found.count < keys.count {
       let rest = Array(keys[found.count...])
       var more = try changedAt.map { try indexed(rest, at: $0) } ?? []
@@ -85,11 +98,16 @@ package final class FeedValues {
   }
 
   /// Returns the chunks for as many of the first keys as the table has.
-  private func stored(_ keys: [[UInt8]]) throws -> [[UInt8]] {
+  private func stored(_ keys: [[UInt8]]) throws -> [[UInt8]] { try latest(keys).prefix { $0 != nil }.compactMap { $0 } }
+
+  /// Returns the latest version of each chunk. All are nil if one of their tables has been removed.
+  private func latest(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
     try node.retrying {
       do {
-        return try node.perform(.getLatest(keys)).rows.prefix { $0 != nil }.compactMap { $0 }
-      } catch let error as SQLError where error.cause?.code == .tableNotFound { return [] }
+        return try node.perform(.getLatest(keys)).rows
+      } catch let error as SQLError where error.cause?.code == .tableNotFound {
+        return [[UInt8]?](repeating: nil, count: keys.count)
+      }
     }
   }
 

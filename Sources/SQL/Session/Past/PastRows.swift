@@ -150,9 +150,11 @@ package struct PastRows {
     let ascending = part.positions.sorted()
     let decoder = TupleDecoder(part.layout.table, positions: ascending)
     let order: [Int] = part.positions.map { position in ascending.partition { $0 >= position } }
-    let reader = LargeValueReader()
     try storage.scan(part.layout.wholeRange, .never) { page in
       node.leaveLane()
+      let readAhead = ChunkReadAhead()
+      for stored in page { readAhead.expect(valuesOf: stored.row, for: decoder, in: part.layout) }
+      let reader = LargeValueReader(readAhead: readAhead)
       for stored in page {
         defer { reader.release() }
         let values = try reader.decode(stored, with: decoder, in: part.layout, statement, fetch: storage.get)

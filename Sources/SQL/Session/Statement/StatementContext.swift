@@ -191,7 +191,7 @@ extension StatementContext: ExecutionEnvironment {
     spillDirectory == nil ? .max : min(settings.current.workMemory, node.memory.operationBytesMax)
   }
 
-  package var largeValueSettings: LargeValueSettings { node.engine.largeValues }
+  package var largeValueSettings: LargeValueSettings { node.engine.largeValues.at(node.directory.clusterVersion) }
 
   package var changeRecorder: ChangeRecorder { RecordedChanges(session.openTransaction()).recorder }
 

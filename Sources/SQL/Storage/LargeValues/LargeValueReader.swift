@@ -7,7 +7,7 @@ import FSTables
 
 /// Reads the values to which rows point, and pays for their memory until `release`.
 ///
-/// It leaves the lane and sends requests, so it must not be called while a page is visited.
+/// It can leave the lane and send requests, so it must not be called while a page is visited.
 package final class LargeValueReader {
   /// How the row with the pointers was read.
   package enum Source {
@@ -20,11 +20,16 @@ package final class LargeValueReader {
   package typealias Fetch = ([[UInt8]]) throws -> [[UInt8]?]
 
   private var memory: MemoryReservation?
+  private let readAhead: ChunkReadAhead?
 
   /// A batch should end with the row that takes its large values beyond this size.
   package static let batchBytes = 1 << 20
 
-  package init() {}
+  /// All rows that are announced to `readAhead` must have been read in the same way.
+  package init(readAhead: ChunkReadAhead? = nil) { self.readAhead = readAhead }
+
+  /// The size of the values that have been returned since `release`.
+  package var byteCount: Int { memory?.bytes ?? 0 }
 
   /// Stops paying for the values that have been returned.
   package func release() { if memory != nil { memory = nil } }
@@ -58,10 +63,11 @@ package final class LargeValueReader {
   ) throws -> [Datum] {
     guard !pointers.isEmpty else { return [] }
     guard pointers.allSatisfy(\.isWithinLimits) else { throw layout.corruption }
-    environment.leaveLane()
+    let bytes = pointers.reduce(0) { $0 + $1.byteCount }
+    environment.noteLargeValues(bytes: bytes)
     let memory = memory ?? MemoryReservation(environment.memory)
     self.memory = memory
-    try memory.add(pointers.reduce(0) { $0 + $1.byteCount })
+    try memory.add(bytes)
     var cells = try assemble(pointers, of: layout, environment, fetch: fetch)
     return try pointers.indices.map { index in
       let type = layout.table.column(pointers[index].column).type
@@ -120,11 +126,13 @@ package final class LargeValueReader {
     var cells = [[UInt8]](repeating: [], count: pointers.count)
     var group = ChunkGroup()
     var parts: [(cell: Int, byteCount: Int)] = []
+    let decoder = ChunkDecoder()
     func readGroup() throws {
       try environment.checkInterrupt()
-      for (part, row) in zip(parts, try fetch(group.keys)) {
+      let rows = try readAhead?.chunks(group.keys, fetch: fetch) ?? fetch(group.keys)
+      for (part, row) in zip(parts, rows) {
         guard let row else { throw layout.corruption }
-        let isValid = row.withBytes { ChunkCodec.append($0, byteCount: part.byteCount, to: &cells[part.cell]) }
+        let isValid = row.withBytes { decoder.append($0, byteCount: part.byteCount, to: &cells[part.cell]) }
         guard isValid else { throw layout.corruption }
       }
       group = ChunkGroup()

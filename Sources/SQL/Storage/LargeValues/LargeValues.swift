@@ -1,4 +1,4 @@
-// Large values (Docs/Decisions/0104).
+// Large values (Docs/Decisions/0104 and 0350).
 //
 // When a row is too large, its largest values are cut into chunks, which are compressed one by one and written as further
 // rows of the same stored table. The row keeps a `ValuePointer` for each:
@@ -6,6 +6,9 @@
 //     key of the row          ─►  02 | pointers | the other columns
 //     FF | value's id | 0     ─►  chunk
 //     FF | value's id | 1     ─►  chunk
+//
+// `ValuePlacement` decides which values leave. From cluster version 4, that begins with rows of 2 KiB, and the chunks of a *medium*
+// value, which has at most 64 KiB, are so small that they share the leaves of the store.
 //
 // The layers below SQL see only rows of a bounded size, so transactions, splits, backups and the standby need no special case.
 //
@@ -21,6 +24,7 @@
 
 import FSSQLTypes
 import FSSchema
+import FSTables
 
 /// The sizes that decide which values leave their rows. The simulator makes them small.
 package struct LargeValueSettings: Sendable {
@@ -28,6 +32,15 @@ package struct LargeValueSettings: Sendable {
   package var inlineRowBytes = 64 << 10
   /// The size of a chunk before compression.
   package var chunkBytes = 256 << 10
+  /// Whether the cluster's version allows the rules of Docs/Decisions/0350.
+  private(set) var movesMediumValues = false
+
+  /// From this size, a row moves the values out that compress.
+  static var compressedRowBytes: Int { 2 << 10 }
+  /// A row or a chunk of this size is stored in its leaf, also as an intent, and four of them fit in one.
+  static var leafBytes: Int { 3_960 }
+  /// A larger value is handled on a worker thread, and its chunks can have overflow pages.
+  package static var mediumValueBytesMax: Int { 64 << 10 }
 
   package init() {}
 
@@ -38,11 +51,24 @@ package struct LargeValueSettings: Sendable {
     self.chunkBytes = chunkBytes
   }
 
+  /// Returns the settings for a cluster at this version.
+  package func at(_ version: ClusterVersion) -> LargeValueSettings {
+    var settings = self
+    settings.movesMediumValues = version >= .fourth
+    return settings
+  }
+
+  /// A row of at most this size keeps all its values.
+  package var wholeRowBytes: Int { movesMediumValues ? min(inlineRowBytes, Self.compressedRowBytes) : inlineRowBytes }
+
+  /// Whether a value outside its row is a `PackedValue`.
+  func packs(valueBytes: Int) -> Bool { movesMediumValues && valueBytes <= min(chunkBytes, Self.mediumValueBytesMax) }
+
   /// The chunks of a statement beyond this size bypass the transaction's write buffer.
   var bufferedBytes: Int { 2 * chunkBytes }
 
-  /// Returns whether a value should leave a row that still has `rowBytes`. Medium values leave only a row that could not be
-  /// stored otherwise, because each of them costs a chunk.
+  /// Returns whether a value should leave a row that still has `rowBytes`. A short value leaves only a row that could not be
+  /// stored otherwise, because each value costs a chunk.
   func moves(valueBytes: Int, rowBytes: Int) -> Bool {
     if rowBytes > TableLimits.rowBytesMax { return valueBytes >= SQLLimits.smallValueBytes }
     return rowBytes > inlineRowBytes && valueBytes >= inlineRowBytes / 8
@@ -52,7 +78,7 @@ package struct LargeValueSettings: Sendable {
 /// The chunks that one request locks, writes or reads.
 struct ChunkGroup {
   private(set) var keys: [[UInt8]] = []
-  private var bytes = 0
+  private(set) var bytes = 0
 
   private static let keysMax = 256
   private static let bytesMax = 1 << 20
@@ -63,5 +89,15 @@ struct ChunkGroup {
   mutating func add(_ key: [UInt8], bytes: Int) {
     keys.append(key)
     self.bytes += bytes
+  }
+}
+
+extension StorageEnvironment {
+  /// Accounts for the compression or decompression of values with this total size. Only medium ones are handled on the lane.
+  func noteLargeValues(bytes: Int) {
+    guard bytes <= LargeValueSettings.mediumValueBytesMax else { return leaveLane() }
+    // This multiplies the work by the size.
+    noteValue(bytes: bytes)
+    charge(work: 16)
   }
 }

@@ -57,13 +57,26 @@ package final class ReplacedValues {
     into change: inout ChangedRow, with read: ([ValuePointer]) throws -> [Datum],
     where isNeeded: (_ column: UInt16, _ isKept: Bool) -> Bool
   ) throws {
-    let missing = values.filter { value in
-      value.position.flatMap { change.old?.values[$0].isNull } == true && isNeeded(value.pointer.column, value.isKept)
-    }
+    let missing = missingValues(in: change, where: isNeeded)
     for (value, datum) in zip(missing, try read(missing.map { $0.pointer })) {
       guard let position = value.position else { continue }
       change.old?.values[position] = datum
       if value.isKept { change.new?[position] = datum }
+    }
+  }
+
+  /// Returns the pointers that `load` would read.
+  package func missing(in change: ChangedRow, where isNeeded: (_ column: UInt16, _ isKept: Bool) -> Bool)
+    -> [ValuePointer]
+  {
+    missingValues(in: change, where: isNeeded).map { $0.pointer }
+  }
+
+  private func missingValues(in change: ChangedRow, where isNeeded: (_ column: UInt16, _ isKept: Bool) -> Bool)
+    -> [Value]
+  {
+    values.filter { value in
+      value.position.flatMap { change.old?.values[$0].isNull } == true && isNeeded(value.pointer.column, value.isKept)
     }
   }
 }

@@ -5,6 +5,7 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
 import FSSQLSyntax
+import FSSQLTypes
 import FSSchema
 import FSTables
 
@@ -28,7 +29,6 @@ struct DirectWriteBuilder {
   private let transaction: SQLTransaction
   private let statement: StatementContext
   private let node: NodeClient
-  private let rowBytesMax: Int
   private var changes: [TypedWrite.Change] = []
   private var origins: [DirectWrite.Origin] = []
   private var patchedRows: [UInt64] = []
@@ -45,7 +45,6 @@ struct DirectWriteBuilder {
     self.transaction = transaction
     self.statement = statement
     node = transaction.node
-    rowBytesMax = min(DirectLimits.rowBytesMax, statement.largeValueSettings.inlineRowBytes)
     changes.reserveCapacity(2)
     origins.reserveCapacity(2)
   }
@@ -174,12 +173,16 @@ struct DirectWriteBuilder {
     case .put, .patch:
       if case .put = kind { try target.assignDefaults(statement) }
       let row = try target.builder.row()
-      guard row.count <= rowBytesMax else { throw Declined() }
+      guard try row.count <= SQLLimits.smallValueBytes || mayStoreWhole(row, in: target) else { throw Declined() }
       changes.append(TypedWrite.Change(.put, target.storage, key: suffix, condition: condition, body: row))
     case .delete, .check: changes.append(TypedWrite.Change(kind, target.storage, key: suffix, condition: condition))
     }
     origins.append(DirectWrite.Origin(kind: kind, target: target))
     if kind != .check { target.countRow(transaction) }
+  }
+
+  @inline(never) private func mayStoreWhole(_ row: [UInt8], in target: DirectTarget) throws -> Bool {
+    try row.count <= DirectLimits.rowBytesMax && statement.largeValueSettings.allowsStoringWhole(row, in: target.layout)
   }
 
   /// Checks an operation against the latest version of its row, and returns that version. A patch takes its other columns from it.

@@ -64,6 +64,11 @@ final class StoredRows {
   /// Whether a change is that of a part of a large value, which is never sent.
   func isChunk(_ change: RowChange) -> Bool { layout.table.typedStorage == nil && TableLayout.isChunk(key: change.key) }
 
+  /// See `FeedValues.expect`.
+  func announce(_ change: RowChange, to values: FeedValues) {
+    if !isChunk(change) { values.expect(change, in: layout) }
+  }
+
   /// Returns the rows before and after a change, in the columns of `table`. See `FeedValues.rows`.
   func rows(of change: RowChange, snapshot: Timestamp?, _ values: FeedValues) throws -> [[Datum]?] {
     let rows = try values.rows(of: change, in: layout, snapshot: snapshot)

@@ -81,7 +81,7 @@ final class RowPartition {
   /// Like `RowTable.append`. The output is what the named table would print if it had the row itself.
   func append(
     _ row: KeyedRow, of named: RowTable, columns selected: [Int], as format: ResponsePrinter.Format,
-    from source: LargeValueReader.Source, to out: inout [UInt8]
+    from source: LargeValueReader.Source, readAhead: ChunkReadAhead? = nil, to out: inout [UInt8]
   ) throws {
     let own = try table()
     // The type that clients see can depend on whether a column is in the key, and a leaf may have a key that its table lacks.
@@ -92,9 +92,10 @@ final class RowPartition {
       }
     guard !hasSameTypes else {
       return try own.append(
-        row, in: layout, columns: selected.map { positions[$0] }, as: format, from: source, to: &out)
+        row, in: layout, columns: selected.map { positions[$0] }, as: format, from: source, readAhead: readAhead,
+        to: &out)
     }
-    let reader = LargeValueReader()
+    let reader = LargeValueReader(readAhead: readAhead)
     defer { reader.release() }
     let values = try reader.decode(key: row.key, row: row.row, in: layout, from: source, statement)
     try named.append(columns.forTable(values), columns: selected, as: format, to: &out)

@@ -5,8 +5,8 @@ import FSVectors
 
 /// The vectors that a scan fills. It completes decoded rows by reading their large values.
 ///
-/// A thousand rows can point to gigabytes. Rows with pointers are therefore held back, and are returned in pieces that each end
-/// with one such row. No value is read before its row is wanted.
+/// A thousand rows can point to gigabytes. Rows with pointers are therefore held back, and are returned in pieces with about
+/// `LargeValueReader.batchBytes` of values, which are read together. No value is read before its row is wanted.
 final class ScanOutput {
   private final class HeldRows {
     let vectors: [Vector]
@@ -27,6 +27,16 @@ final class ScanOutput {
       pointers = rows.pointers.sorted { ($0.row, $0.column) < ($1.row, $1.column) }[...]
       self.layout = layout
       self.source = source
+    }
+
+    /// The row after the one whose values fill the next piece.
+    var endOfPiece: Int {
+      var bytes = 0
+      for pointer in pointers {
+        bytes += pointer.target.byteCount
+        if bytes >= LargeValueReader.batchBytes { return pointer.row + 1 }
+      }
+      return rest.upperBound
     }
   }
 
@@ -60,7 +70,7 @@ final class ScanOutput {
     }
     rows.reader.release()
     let start = rows.rest.lowerBound
-    let end = min(rows.rest.prefix(wanted).upperBound, rows.pointers.first.map { $0.row + 1 } ?? .max)
+    let end = min(rows.rest.prefix(wanted).upperBound, rows.endOfPiece)
     for (vector, source) in zip(vectors, rows.vectors) { vector.take(Rows(start..<end), from: source) }
     rows.rest = end..<rows.rest.upperBound
     let due = rows.pointers.prefix { $0.row < end }

@@ -51,6 +51,10 @@ final class BulkWriter {
   private var buffer: [UInt8] = []
   /// The bytes that have been encoded from `Datum`s since the load has last advanced.
   private var unreportedBytes = 0
+  /// See `LargeValueSettings.wholeRowBytes`.
+  private let wholeRowBytes: Int
+  /// Whether the statement's `LargeValueWriter` may be keeping chunks of the encoded rows back.
+  private var hasUnwrittenChunks = false
 
   private static var unreportedBytesMax: Int { 1 << 20 }
 
@@ -85,6 +89,7 @@ final class BulkWriter {
     self.columns = columns
     self.targets = targets
     self.areRowsNew = areRowsNew
+    wholeRowBytes = environment.largeValueSettings.wholeRowBytes
     let records = areRowsNew && environment.recordsChanges(of: table, isPublished: rules.isPublished)
     recorder = records ? environment.changeRecorder : nil
     let isMirrored = areRowsNew && table.rewrite?.target != nil
@@ -118,8 +123,14 @@ final class BulkWriter {
     if let failure { return failure }
     if keys == nil { try noteRows(count: count) }
     if let recorder { try recordRows(count: count, with: recorder) }
-    try load.advance()
+    try advance()
     return nil
+  }
+
+  /// Lets the load send rows, which must follow their chunks.
+  private func advance() throws {
+    if exchange(&hasUnwrittenChunks, with: false) { try context.largeValues.writeChunks() }
+    try load.advance()
   }
 
   /// Writes what is left, and waits until all is stored. Returns the first duplicate, after which the statement must fail.
@@ -201,7 +212,7 @@ final class BulkWriter {
         target.layout, columns: columns,
         rowIDs: target.layout.index == nil ? [rowIDs.times.view, rowIDs.nodes.view] : [],
         rowKeys: target.index == nil ? nil : rowKeys.view,
-        rowBytesMax: context.environment.largeValueSettings.inlineRowBytes)
+        rowBytesMax: wholeRowBytes)
     }
     var row = 0
     while row < count {
@@ -212,7 +223,7 @@ final class BulkWriter {
       } catch let error as SQLError where error.concernsRow { return RowFailure(row: row, error: error) }
       if unreportedBytes > Self.unreportedBytesMax {
         unreportedBytes = 0
-        try load.advance()
+        try advance()
       }
       row += 1
     }
@@ -250,7 +261,8 @@ final class BulkWriter {
 
   private func encode(_ values: [Datum], _ layout: TableLayout) throws -> [UInt8] {
     let stored = try layout.encode(values, buffer: &buffer)
-    guard stored.count > context.environment.largeValueSettings.inlineRowBytes else { return stored }
+    guard stored.count > wholeRowBytes else { return stored }
+    hasUnwrittenChunks = true
     return try context.largeValues.store(stored, in: layout)
   }
 

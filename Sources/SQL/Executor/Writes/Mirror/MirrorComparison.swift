@@ -77,6 +77,14 @@ package final class MirrorComparison {
       placed.append((row, place))
     }
     let copies = try environment.storage.get(placed.map { $0.place.key })
+    let readAhead = ChunkReadAhead()
+    for (position, copy) in copies.enumerated() {
+      let layout = placed[position].place.destination.layout
+      readAhead.expect(valuesOf: rows[position].row, for: source.decoder, in: source)
+      if let copy { readAhead.expect(valuesOf: copy, for: layout.decoder, in: layout) }
+    }
+    self.reader.release()
+    let reader = LargeValueReader(readAhead: readAhead)
     var expected: [(entry: KeyedRow, position: Int, subject: String)] = []
     for position in placed.indices {
       try environment.checkInterruptOccasionally()

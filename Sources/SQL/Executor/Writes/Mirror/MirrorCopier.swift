@@ -22,7 +22,10 @@ package struct MirrorCopier {
   /// An error can be due to a concurrent change, and names no row.
   package func load(_ rows: [KeyedRow]) throws {
     let load = MirrorLoad(converter, context)
-    let reader = LargeValueReader()
+    let source = try converter.sourceLayout()
+    let readAhead = ChunkReadAhead()
+    for stored in rows { readAhead.expect(valuesOf: stored.row, for: source.decoder, in: source) }
+    let reader = LargeValueReader(readAhead: readAhead)
     var unchecked: [TableMirror.UncheckedRow] = []
     for start in stride(from: 0, to: rows.count, by: Batch.sizeMax) {
       try context.environment.checkInterrupt()

@@ -54,7 +54,8 @@ final class MirrorDestination {
 
   var layout: TableLayout { resolved.layout }
 
-  /// Checks a row, writes the chunks of its large values, and returns its stored form. The columns of `kept` must be null in `values`.
+  /// Checks a row, creates the chunks of its large values, and returns its stored form. The columns of `kept` must be null in `values`.
+  /// `LargeValueWriter.writeChunks` must precede the write of the row.
   func store(_ values: [Datum], keeping kept: [ValuePointer] = []) throws -> [UInt8] {
     try constraints.check([values])
     let stored = try layout.encode(values, buffer: &buffer)

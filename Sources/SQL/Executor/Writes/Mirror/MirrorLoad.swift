@@ -80,6 +80,7 @@ final class MirrorLoad {
 
   /// Writes everything, and waits until it is stored. Returns the first duplicate, after which the statement must fail.
   func finish() throws -> BulkWriter.Duplicate? {
+    try context.largeValues.writeChunks()
     guard let duplicate = try load.finish() else { return nil }
     guard let codec = targets[duplicate.target].duplicates else {
       preconditionFailure("only a unique target has duplicates")

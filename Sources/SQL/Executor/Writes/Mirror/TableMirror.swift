@@ -121,6 +121,7 @@ final class TableMirror {
       reader.release()
     }
     progress(nil)
+    try context.largeValues.writeChunks()
 
     try lock(work.entries.map { $0.entry.key })
     for write in work.entries {
@@ -156,6 +157,8 @@ final class TableMirror {
     let writes = context.writes
     let place = old.place
     guard place.isOwn(witness: writes[place.witnessKey]), let stored = writes[place.key] else { return nil }
+    // An earlier change of the same list may have written this copy.
+    if place.destination.layout.hasPointers(stored) { try context.largeValues.writeChunks() }
     let values = try place.destination.indexedValues(key: place.key, row: stored, from: .lockedRow, reader)
     try writes.write(place.key, nil)
     if let origin = place.origin { try writes.write(origin.key, nil) }
