@@ -83,8 +83,8 @@ package final class MirrorComparison {
       readAhead.expect(valuesOf: rows[position].row, for: source.decoder, in: source)
       if let copy { readAhead.expect(valuesOf: copy, for: layout.decoder, in: layout) }
     }
-    self.reader.release()
-    let reader = LargeValueReader(readAhead: readAhead)
+    reader.release()
+    let pageReader = LargeValueReader(readAhead: readAhead)
     var expected: [(entry: KeyedRow, position: Int, subject: String)] = []
     for position in placed.indices {
       try environment.checkInterruptOccasionally()
@@ -92,10 +92,10 @@ package final class MirrorComparison {
       let layout = place.destination.layout
       guard let copy = copies[position] else { throw try difference(rows[position], in: source, "has no copy") }
       var row = placed[position].row
-      try converter.complete(&row, reader)
+      try converter.complete(&row, pageReader)
       let whole =
         try layout.hasPointers(copy)
-        ? layout.encode(reader.decode(key: place.key, row: copy, in: layout, from: .snapshot, environment)) : copy
+        ? layout.encode(pageReader.decode(key: place.key, row: copy, in: layout, from: .snapshot, environment)) : copy
       guard try whole == layout.encode(row.values) else {
         throw try difference(rows[position], in: source, "differs from its copy")
       }
@@ -106,7 +106,7 @@ package final class MirrorComparison {
           expected.append((KeyedRow(key: entry.key, row: entry.value), position, subject))
         }
       }
-      reader.release()
+      pageReader.release()
     }
     for start in stride(from: 0, to: expected.count, by: Batch.sizeMax) {
       let part = expected[start...].prefix(Batch.sizeMax)
