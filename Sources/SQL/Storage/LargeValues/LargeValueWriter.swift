@@ -31,7 +31,7 @@ package final class LargeValueWriter {
   /// The chunks of many rows share their requests, so `writeChunks` must be called before the row is written or read.
   /// Throws 54000 if a value or the row exceeds its limit, and 53200.
   package func store(_ row: [UInt8], keeping kept: [ValuePointer] = [], in layout: TableLayout) throws -> [UInt8] {
-    let settings = environment.largeValueSettings
+    let settings = environment.largeValueSettings.applied(to: layout.table)
     guard row.count > settings.wholeRowBytes || !kept.isEmpty, layout.allowsPointers else { return row }
     let memory = try MemoryReservation(environment.memory, bytes: row.count)
     defer { withExtendedLifetime(memory) {} }

@@ -22,6 +22,7 @@
 // 3. A chunk is written before its pointer, and deleted after it. A transaction thus also finds the values of the rows that it
 //    has written itself.
 
+import FSSQLCatalog
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -32,7 +33,7 @@ package struct LargeValueSettings: Sendable {
   package var inlineRowBytes = 64 << 10
   /// The size of a chunk before compression.
   package var chunkBytes = 256 << 10
-  /// Whether the cluster's version allows the rules of Docs/Decisions/0350.
+  /// Whether the cluster's version and the table allow the rules of Docs/Decisions/0350.
   private(set) var movesMediumValues = false
 
   /// From this size, a row moves the values out that compress.
@@ -55,6 +56,14 @@ package struct LargeValueSettings: Sendable {
   package func at(_ version: ClusterVersion) -> LargeValueSettings {
     var settings = self
     settings.movesMediumValues = version >= .fourth
+    return settings
+  }
+
+  /// Returns the settings for one table. A hashed table keeps its medium values in their rows: it is meant to spread its writes, and
+  /// all chunks would reach its last shard.
+  package func applied(to table: TableDescriptor) -> LargeValueSettings {
+    var settings = self
+    if table.isHashed { settings.movesMediumValues = false }
     return settings
   }
 

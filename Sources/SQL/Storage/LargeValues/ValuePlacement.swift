@@ -139,7 +139,9 @@ extension LargeValueSettings {
   /// fits in a leaf.
   package func allowsStoringWhole(_ row: [UInt8], in layout: TableLayout) throws -> Bool {
     guard row.count <= inlineRowBytes else { return false }
-    guard movesMediumValues, row.count > Self.leafBytes, layout.allowsPointers else { return true }
+    guard row.count > Self.leafBytes, layout.allowsPointers, applied(to: layout.table).movesMediumValues else {
+      return true
+    }
     return try row.withUnsafeBytes { try !ValuePlacement($0, keeping: 0, in: layout).hasMovableValue }
   }
 }

@@ -89,7 +89,7 @@ final class BulkWriter {
     self.columns = columns
     self.targets = targets
     self.areRowsNew = areRowsNew
-    wholeRowBytes = environment.largeValueSettings.wholeRowBytes
+    wholeRowBytes = environment.largeValueSettings.applied(to: table).wholeRowBytes
     let records = areRowsNew && environment.recordsChanges(of: table, isPublished: rules.isPublished)
     recorder = records ? environment.changeRecorder : nil
     let isMirrored = areRowsNew && table.rewrite?.target != nil
