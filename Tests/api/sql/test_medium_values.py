@@ -41,9 +41,11 @@ def parameter(value):
 
 
 class Case(unittest.TestCase):
+    settings = {}
+
     @classmethod
     def setUpClass(cls):
-        cls.database = Database(cls.addClassCleanup)
+        cls.database = Database(cls.addClassCleanup, dict.fromkeys(NODES, cls.settings))
         cls.sessions = [cls.enterClassContext(postgres.connect(cls.database.cluster, node)) for node in NODES]
         cls.sql = cls.sessions[0]
 
@@ -204,3 +206,89 @@ class Documents(Case):
         rows = self.sql.execute("select n > 0, body = repeat(md5(id::text), 625) || repeat('z', n) from contended").fetchall()
         self.assertEqual(rows, [(True, True)] * 3)
         self.assertEqual(len(self.stored_rows("contended")[1]), 3)
+
+
+class Features(Case):
+    """Each value has 20 KB and depends on its key, so a null or the value of another row is noticed."""
+
+    settings = {"FILESTORED_HISTORY_RETENTION": "15m"}
+    BODY = "repeat(md5(id::text), 625)"
+    ROWS = 40
+
+    def load(self, table, options=""):
+        self.sql.execute(f"create table {table} (id int primary key, n int, ends timestamptz, body text) {options}")
+        self.sql.execute(f"insert into {table} select id, 0, null, {self.BODY} from generate_series(1, {self.ROWS}) id")
+        return self.sql.execute("select fs_last_commit()").fetchone()[0]
+
+    def assert_rows(self, source, ids=range(1, ROWS + 1)):
+        for session in self.sessions:
+            found = session.execute(f"select id, body = {self.BODY} from {source} order by id").fetchall()
+            self.assertEqual(found, [(id, True) for id in ids])
+
+    def test_expiry_gives_the_value_to_a_trigger_and_an_index_and_removes_its_chunks(self):
+        self.load("expiring", "with (expiry_column = 'ends')")
+        self.sql.execute("""
+            create index on expiring (md5(body));
+            create table expired (id int, body text);
+            create function keep() returns trigger language plpgsql as 'begin insert into public.expired values (old.id, old.body); return old; end';
+            create trigger keep after delete on expiring for each row execute function keep()""")
+        self.sql.execute("update expiring set ends = now() - interval '1 hour' where id > 10")
+        self.database.wait(lambda: self.sql.execute("select count(*) from expiring").fetchone() == (10,), "the rows expire", 120)
+        self.assert_rows("expiring", range(1, 11))
+        self.assert_rows("expired", range(11, self.ROWS + 1))
+        self.assertEqual(len(self.stored_rows("expiring")[1]), 10)
+        self.assert_intact()
+
+    def test_the_past_and_an_undo_have_the_values_that_were_replaced(self):
+        point = self.load("undone")
+        self.sql.execute("update undone set body = body || 'z' where id % 3 = 0; update undone set n = 1; delete from undone where id % 3 = 1")
+        self.assert_rows(f"fs_as_of(null::undone, {point})")
+        self.database.cluster.run_fscluster("restore", "--table", "undone", "--to", str(point), "--as", "restored")
+        self.assert_rows("restored")
+        self.assert_intact()
+
+    def test_a_follower_serves_the_values(self):
+        self.load("followed")
+        self.sql.execute("update followed set body = body || 'z' where id % 2 = 0")
+        expected = dict(self.sql.execute("select id, body from followed").fetchall())
+        for node in NODES:
+            client = self.database.client.via(node).using({"fs-read": "follower"})
+
+            def is_current():
+                # A follower can lag, but a row that it has comes with its value.
+                rows = client.call("GET", "/v1/tables/followed/rows").json["rows"]
+                self.assertTrue(all(row["body"].rstrip("z") == expected[row["id"]].rstrip("z") for row in rows))
+                return {row["id"]: row["body"] for row in rows} == expected
+
+            self.database.wait(is_current, f"n{node} has the update")
+            self.assertTrue(client.call("GET", "/v1/tables/followed/rows/2").json["body"] == expected[2])
+
+    def test_a_distributed_table_keeps_its_values_when_rows_move(self):
+        self.load("spread")
+        self.sql.execute("call fs_distribute('{spread:id}', groups => 2)")
+        self.assert_rows("spread")
+        self.sessions[1].execute("update spread set id = id + 100")
+        self.sessions[2].execute("update spread set id = id - 100, n = 1")
+        self.assert_rows("spread")
+        self.assert_intact()
+
+    def test_an_online_rewrite_copies_values_and_mirrors_their_changes(self):
+        self.load("rewritten")
+        self.sql.execute("create index on rewritten (md5(body)); update rewritten set body = body || 'z' where id <= 10")
+        job = self.sql.execute("call fs_rewrite('rewritten', 'alter n type bigint', pause_before => 'exchange')").fetchone()[0]
+        self.sessions[1].execute(f"""
+            update rewritten set body = {self.BODY} where id <= 10; update rewritten set n = 1; delete from rewritten where id > 30;
+            insert into rewritten select id, 0, null, {self.BODY} from generate_series(36, 50) id""")
+        self.sql.execute(f"call fs_resume_rewrite({job})")
+        self.database.wait(lambda: self.sql.execute("select pg_typeof(n)::text from rewritten").fetchone() == ("bigint",), "the exchange")
+        self.assert_rows("rewritten", [*range(1, 31), *range(36, 51)])
+        self.assertEqual(len(self.stored_rows("rewritten")[1]), 45)
+        self.assert_intact()
+
+    @marks.observes("storage")
+    def test_a_hashed_table_keeps_them_in_their_rows(self):
+        self.load("hashed", "with (partition = 'hash')")
+        self.sql.execute(f"update hashed set n = 1, body = {self.BODY} where id = 1")
+        self.assert_rows("hashed")
+        rows, chunks = self.stored_rows("hashed")
+        self.assertEqual((len(rows), chunks), (self.ROWS, []))
