@@ -203,6 +203,7 @@ private func sort(rows: Int) -> String {
   @Test func temporaryTablesDoNotCount() {
     let results = node.run([
       "set work_mem = '64kB'; set temp_file_limit = 0; create temporary table t (k int primary key, v text)",
+      "alter table t alter v set storage plain",
       "do $$ begin for k in 1..600 loop insert into t values (k, lpad('', 5000)); end loop; end $$",
     ])
     #expect(results.last == ["DO"])

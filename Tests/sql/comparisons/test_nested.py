@@ -20,6 +20,7 @@ DEADLINE_SECONDS = 120
 SCHEMA = """
     create table t (id int primary key, n int);
     create table filler (v text);
+    alter table filler alter v set storage plain;
     create role visitor;
     create function total() returns int language sql as 'select sum(n) from t';
     create function steady() returns int stable language sql as 'select sum(n) from t';

@@ -31,7 +31,8 @@ SCHEMA = """
     create table p (id int primary key, code int unique, partial int, n int);
     create unique index on p (partial) where partial > 0;
     create table c (p int references p on delete cascade, code int references p (code));
-    create table filler (v text)"""
+    create table filler (v text);
+    alter table filler alter v set storage plain"""
 RESET = "delete from c; delete from p; insert into p values (1, 1, 1, 0), (8, 8, 8, 0)"
 # The mode that each statement takes on the first row of p.
 STATEMENTS = {

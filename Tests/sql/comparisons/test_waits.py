@@ -26,6 +26,7 @@ SCHEMA = """
     create table t (id serial primary key, code int unique, n int);
     create table other (id int primary key, v int);
     create table filler (v text);
+    alter table filler alter v set storage plain;
     create table unrelated (v int)"""
 RESET = """
     delete from t; delete from other;

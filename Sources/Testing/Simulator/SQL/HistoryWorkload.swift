@@ -18,7 +18,7 @@ final class HistoryWorkload {
   static let table = "hot"
   private static let rowCount = 24
   static let schema = """
-    create table if not exists hot (id integer primary key, n integer not null, padding text not null);
+    create table if not exists hot (id integer primary key, n integer not null, padding text storage plain not null);
     insert into hot select id, 0, repeat('x', 3000) from generate_series(1, \(rowCount)) id on conflict do nothing
     """
 
