@@ -66,6 +66,25 @@ import Testing
     #expect(harness.verify().shards.first?.rows == 60)
   }
 
+  /// The later inserts add 2 % to every leaf.
+  @Test func aSeriesOfSmallRecordsLeavesAGapForLaterInserts() throws {
+    let harness = try Harness()
+    try harness.create()
+    var model = Model()
+    for start in stride(from: 0, to: 40_000, by: 2_000) {
+      try change(harness, &model, inserting: rows(stride(from: start, to: start + 2_000, by: 2), valueCount: 10))
+    }
+    let built = harness.store.statistics.livePages
+    // A full leaf holds 397 entries of 41 bytes, so the rows would fit into 51.
+    #expect(built < 60)
+    for row in rows(stride(from: 1, to: 39_000, by: 100), valueCount: 10) {
+      try harness.put(row.key, row.value)
+      model.put(row.key, row.value)
+    }
+    #expect(harness.store.statistics.livePages <= built + 1)
+    try check(harness, model)
+  }
+
   @Test(arguments: 1...6 as ClosedRange<UInt64>) func randomBatchesMatchTheModel(seed: UInt64) throws {
     var random = SeededRandom(seed: seed)
     let harness = try Harness()

@@ -157,6 +157,8 @@ enum SplitRule {
   case balanced
   /// The records that follow the new one get a leaf of their own, and all keys below them stay in the left leaf.
   case afterNewRecord
+  /// The new record is the last one, and more will follow. A leaf of many records keeps a gap for later inserts.
+  case leavingGap
 }
 
 /// A record to be inserted.
@@ -201,6 +203,7 @@ private struct RecordSequence {
     case .afterNewRecord:
       // If the new record does not fit on the left, the following ones are smaller than it, and so fit beside it.
       return (0...index).reduce(0) { $0 + entryCount($1) } <= Page.contentCount ? index + 1 : index
+    case .leavingGap: return positionLeavingGap()
     case .balanced: break
     }
     let total = source.usedCount + new.entryCount
@@ -214,6 +217,22 @@ private struct RecordSequence {
     }
     return position
   }
+
+  /// The leaves of an index have so many records that a few random inserts reach nearly all of them. Without a gap, each would then
+  /// split. Leaves with fewer than `recordsForGap` stay full (Docs/Decisions/0360).
+  private func positionLeavingGap() -> Int {
+    var position = source.count
+    guard source.count >= Self.recordsForGap else { return position }
+    var moved = 0
+    while moved + entryCount(position - 1) <= Self.gapBytes, position > source.count / 2 {
+      position -= 1
+      moved += entryCount(position)
+    }
+    return position
+  }
+
+  private static var recordsForGap: Int { 160 }
+  private static var gapBytes: Int { Page.contentCount / 20 }
 }
 
 extension Store {

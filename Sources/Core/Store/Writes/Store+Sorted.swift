@@ -7,6 +7,8 @@
 // first splits off the records that follow it, and then fills one leaf after another:
 //
 //     [ a b │ y z ]   ─►   [ a b c d ][ y z ]   ─►   [ a b c d e f ][ g h i j k l ][ m ][ y z ]
+//
+// Leaves of small records keep a twentieth free (`SplitRule.leavingGap`).
 
 import FSPrimitives
 
@@ -160,8 +162,7 @@ extension Store {
     precondition(!isFound, "a key that is inserted does not exist")
     tree.pointee.rows += 1
     tree.pointee.bytes += UInt64(entry.keyCount + entry.valueCount)
-    // At the end of a leaf, the automatic rule leaves that leaf full.
-    var split = SplitRule.automatic
+    var split = SplitRule.leavingGap
     if leaf.gapCount + leaf.garbage < entry.entryCount, index < leaf.count {
       split = fillsHalfLeaf(entries, from: next, in: bytes, below: leaf.key(index)) ? .afterNewRecord : .balanced
     }
