@@ -123,6 +123,7 @@ package final class Store {
   var valueScratch: UnsafeMutableRawBufferPointer
   /// Other missing pages that will be needed along with the one that was thrown.
   var readAhead: [PageMissing] = []
+  var insertSeries = InsertSeries()
 
   // Space, epochs, checkpoints: Store+Space.swift, Checkpoint.swift
   package let limits: StoreLimits

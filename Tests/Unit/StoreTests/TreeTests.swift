@@ -102,6 +102,23 @@ import Testing
     }
   }
 
+  /// Each series is followed by 20 records that never change. Balanced splits would leave about 160 leaves.
+  @Test func ascendingKeysInTheMiddleOfATreeFillTheirPages() throws {
+    let harness = try Harness()
+    try harness.create()
+    let starts = [0, 1_000_000]
+    for start in starts {
+      for i in 900_000..<900_020 { try harness.put(numbered(start + i), filled(100, i)) }
+    }
+    for i in 0..<5_000 {
+      for start in starts { try harness.put(numbered(start + i), filled(100, i)) }
+    }
+    #expect(harness.store.statistics.livePages <= 10_000 / 124 + 16)
+    #expect(try harness.rows().count == 10_040)
+    try harness.checkpoint()
+    #expect(harness.verify().findings == [])
+  }
+
   @Test func cursorsMoveInBothDirectionsFromAnyKey() throws {
     let harness = try Harness()
     try harness.create()

@@ -243,6 +243,7 @@ extension Store {
     left.prefetchRecords()
     let right = newPage(.tree, level: UInt8(level), isCleared: false)
     let records = RecordSequence(source: left, index: index, new: new)
+    let rule = rule == .automatic && continuesSeries(records) ? .afterNewRecord : rule
     let position = records.splitPosition(rule)
     let separator = copySeparator(records, position, level: level, isShortened: level == 0 && rule != .afterNewRecord)
     for i in position..<records.count { records.append(i, to: right, withoutKey: level > 0 && i == position) }
@@ -256,6 +257,12 @@ extension Store {
       left.take(rest)
     }  // otherwise the left page is unchanged, as with ascending inserts
     addToParent(tree, level: level + 1, left: left, separator, right: right)
+  }
+
+  /// Notes the split of a leaf, and returns whether its new record continues an ascending series in the middle of that leaf.
+  private func continuesSeries(_ records: RecordSequence) -> Bool {
+    guard records.source.level == 0, records.index > 0, records.index < records.source.count else { return false }
+    return insertSeries.noteSplit(before: records.key(records.index + 1))
   }
 
   /// Returns a copy of the shortest key that is greater than every key of the left page and not greater than any key of
