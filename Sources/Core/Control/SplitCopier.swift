@@ -193,8 +193,7 @@ package final class SplitCopier {
     } catch { throw SplitCopy.Stall(failure: error, shard: preparation.child.shard) }
     guard !copy.hasReadAll || copy.backlogCount > 0 else { return false }
     spaceBudget.noteChange()
-    // The commands of clients need the frames that are left until the checkpoint that is now due.
-    let hasFrames = lane.store.statistics.dirtyPages <= lane.store.dirtyPagesMax
+    let hasFrames = !checkpointer.isShortOfFrames
     let bytesBefore = copy.copiedBytes
     defer { lane.budget.spendInBackground(.entries(bytes: max(0, Int(copy.copiedBytes) - Int(bytesBefore)))) }
     _ = try copy.step(lane.store, bytesMax: hasFrames ? stepBytes(at: preparation.parent) : 0)

@@ -127,6 +127,8 @@ package struct NodeLimits: Sendable {
   package var backlogReadBytes = 2 << 20
   /// A checkpoint starts when the log has grown by this much since the previous one started.
   package var checkpointLogBytes: UInt64 = 64 << 20
+  /// A checkpoint that would rewrite many pages waits for up to this much log, if that is more (`CheckpointPolicy`).
+  package var checkpointLogBytesMax: UInt64 = 0
   /// A checkpoint spreads its writes over this time, unless log or memory pressure speeds it up.
   package var checkpointTimeMax = Nanoseconds.seconds(10)
   /// The longest time that other nodes postpone their checkpoints while waiting for this node's to finish.
@@ -212,6 +214,16 @@ package struct NodeLimits: Sendable {
     for rate in [\NodeLimits.catchUpBytesPerSecond, \.replayBytesPerSecond, \.checkpointAwaitedBytesPerSecond] {
       self[keyPath: rate] = UInt64(Double(usual[keyPath: rate]) * factor)
     }
+  }
+
+  /// Derives the interval of checkpoints and the retention for followers from the limit of a lane's log, in bytes.
+  ///
+  /// Both superblocks and a running checkpoint need the log of two and a half intervals. At a sixth of the limit each, that is just less
+  /// than makes the log long (`Journal.isLong`).
+  package mutating func setLogLimit(_ bytes: UInt64) {
+    checkpointLogBytes = min(checkpointLogBytes, bytes / 4)
+    checkpointLogBytesMax = bytes / 6
+    logRetainedBytesMax = bytes / 2
   }
 }
 

@@ -7,6 +7,8 @@ struct StoreState {
   var epoch: Epoch
   var residentCount = 0
   var dirtyCount = 0
+  /// The dirty pages that `copyPage` has made.
+  var rewrittenCount = 0
   var frozenCount = 0
   var sweepHand = 2
   /// Where `PageCache` resumes its searches for idle pages, and for frames of another NUMA node.

@@ -244,6 +244,7 @@ extension Store {
   /// Checks the page table against the counters. Slow; for tests and the simulator.
   package func checkInvariants() {
     var (resident, dirty, frozen) = (0, 0, 0)
+    var rewritten = 0
     for index in 0..<tableCount {
       let entry = table[index]
       precondition((entry.frame == nil) == (entry.state == .absent), "a page in memory has a frame and a state")
@@ -253,6 +254,7 @@ extension Store {
       switch entry.state {
       case .dirty:
         dirty += 1
+        if entry.use.isRewritten { rewritten += 1 }
         precondition(Page(frame).birth == epoch && space.pointee.isLive(UInt32(index)), "a dirty page is new and live")
       case .frozen, .frozenOrphan: frozen += 1
       case .clean, .absent: break
@@ -261,6 +263,7 @@ extension Store {
     }
     precondition(resident == residentCount, "resident pages are counted")
     precondition(dirty == dirtyCount && frozen == frozenCount, "dirty and frozen pages are counted")
+    precondition(rewritten == state.pointee.rewrittenCount, "rewritten pages are counted")
     precondition(frames.pointee.allocatedCount - frames.pointee.freeCount == residentCount, "no frame is lost")
     precondition(
       space.pointee.liveCount + space.pointee.pendingFreeCount + space.pointee.freeCount == Int(space.pointee.pageCount)

@@ -123,6 +123,20 @@ import Testing
     }
   }
 
+  @Test func onlyCopiesThatAreStillDirtyCountAsRewritten() throws {
+    let harness = try Harness()
+    try harness.create()
+    for row in 0..<1_500 { try harness.put(numbered(row), filled(1_000, row)) }
+    #expect(harness.store.cacheUsage.dirtyPages >= 100 && harness.store.cacheUsage.rewrittenPages < 5)
+    try harness.checkpoint()
+    #expect(harness.store.cacheUsage.rewrittenPages == 0)
+    for row in 0..<1_500 { try harness.put(numbered(row), filled(1_000, 0)) }
+    #expect(harness.store.cacheUsage.rewrittenPages >= 100)
+    for row in 0..<1_500 { try harness.delete(numbered(row)) }
+    #expect(harness.store.cacheUsage.rewrittenPages < 5)
+    harness.store.checkInvariants()
+  }
+
   @Test func framesAreAllocatedOnDemand() throws {
     var limits = defaultLimits()
     limits.framesMax = 512

@@ -23,13 +23,11 @@ package struct CheckpointState {
   /// The start time of the last checkpoint; initially the time at which the node was opened.
   var begunAt: Instant
   var turns = CheckpointTurns()
-  /// Whether no checkpoint has begun since startup.
-  var isFirst = true
 
   init(now: Instant) { begunAt = now }
 }
 
-/// Decides when a checkpoint begins, paces its writes, and releases the log that it covers.
+/// Begins checkpoints when `CheckpointPolicy` or other work needs them, paces their writes, and releases the log that they cover.
 ///
 /// It owns `Replica.checkpoints`.
 ///
@@ -51,6 +49,7 @@ package final class Checkpointer {
   private let snapshotSender: SnapshotSender
 
   package private(set) var checkpoint: CheckpointState
+  @exclusivity(unchecked) private var policy: CheckpointPolicy
   /// The number of requested checkpoints that have yet to begin, for example until no superblock references damage.
   private(set) var checkpointsToBegin = 0
   /// The replicas whose records the running checkpoint updates. `checkpointed` is the same for the previous checkpoint.
@@ -75,6 +74,7 @@ package final class Checkpointer {
     self.applier = applier
     self.snapshotSender = snapshotSender
     checkpoint = CheckpointState(now: lane.now)
+    policy = CheckpointPolicy(lane.settings.limits)
     // If the next checkpoint does not update one of these replicas, both superblocks then agree on it.
     checkpointed = replicaSet.replicas.filter { $0.checkpoints.checkpointed != nil }
   }
@@ -88,30 +88,26 @@ package final class Checkpointer {
     guard spaceBudget.state.mayHaveChanged || applier.isApplyStalled || checkpointsToBegin > 0 else { return }
     guard lane.isOpen, !store.isCheckpointing, store.checkpointFault == nil else { return }
     let logBytes = journal.statistics.bytesWritten - checkpoint.logBytesAtBegin
-    let (dirtyPages, dirtyPagesMax) = (store.statistics.dirtyPages, store.dirtyPagesMax)
+    let need = policy.need(logBytes: logBytes, store.cacheUsage) { seat }
     let isUrgent =
-      logBytes > 0 && logBytes / 2 >= lane.settings.limits.checkpointLogBytes || dirtyPages > dirtyPagesMax || isLogLong
-      || store.freeSpace.wantsCheckpoint || checkpointsToBegin > 0
+      need == .urgent || isLogLong || store.freeSpace.wantsCheckpoint || checkpointsToBegin > 0
       || applier.unapplied.contains(where: stallWantsCheckpoint)
       || replicaSet.readySet.withSnapshotWork.contains(where: wantsCheckpoint)
-    guard isUrgent || isTurnToCheckpoint(logBytes, dirtyPages, dirtyPagesMax / 8 * 7) else { return }
+    guard isUrgent || need == .due && isTurnToCheckpoint() else { return }
     beginCheckpoint()
   }
 
-  private func isTurnToCheckpoint(_ logBytes: UInt64, _ dirtyPages: Int, _ pages: Int) -> Bool {
-    let log = lane.settings.limits.checkpointLogBytes
-    // This runs in every turn, and usually returns here.
-    let least = checkpoint.isFirst ? 8 : 1
-    guard logBytes > 0, logBytes >= log / UInt64(least) || dirtyPages > pages / least else { return false }
-    let voters = system.raft.configuration.voters
-    guard let seat = VoterSeat(lane.settings.me, voters), seat.voters > 1 else { return logBytes >= log }
-    // Stagger the first checkpoints of nodes that start together: each comes after a different fraction of the
-    // interval.
-    let parts = checkpoint.isFirst ? (seat.number + 1, seat.voters) : (1, 1)
-    guard
-      logBytes >= log / UInt64(parts.1) * UInt64(parts.0) || dirtyPages > pages / parts.1 * parts.0
-    else { return false }
-    return checkpoint.turns.isTurn(of: seat, among: voters, at: lane.now)
+  private var seat: VoterSeat? { VoterSeat(lane.settings.me, system.raft.configuration.voters) }
+
+  private func isTurnToCheckpoint() -> Bool {
+    guard let seat, seat.voters > 1 else { return true }
+    return checkpoint.turns.isTurn(of: seat, among: system.raft.configuration.voters, at: lane.now)
+  }
+
+  /// Whether the frames that are left belong to the commands of clients, until a checkpoint has written some pages.
+  package var isShortOfFrames: Bool {
+    let cache = store.cacheUsage
+    return cache.dirtyPages > policy.dirtyPagesLimit(cache) || store.isShortOfCleanFrames
   }
 
   /// Notifies the peers that this node is checkpointing for at most `time`. Zero means that the checkpoint has ended.
@@ -188,6 +184,7 @@ package final class Checkpointer {
     checkpoint.logBytesAtBegin = journal.statistics.bytesWritten
     checkpointsToBegin = max(0, checkpointsToBegin - 1)
     lane.effects.notices.append(.checkpointBegan)
+    let intervalBytes = policy.logBytesLimit(store.cacheUsage)
     var effects: [CheckpointEffect] = []
     store.beginCheckpoint(writesMax: 0, into: &effects)
     for (replica, record) in zip(changed, records) where isNew(replica, record) {
@@ -199,7 +196,7 @@ package final class Checkpointer {
       snapshotSender.pinCheckpointToSend(replica)
       replica.receiving.checkpointBegan()
     }
-    setPace()
+    setPace(intervalBytes: intervalBytes)
     handleCheckpointEffects(effects)
   }
 
@@ -292,17 +289,18 @@ package final class Checkpointer {
       "a checkpoint failed (\(failure.step), errno \(failure.errno)): check the disk and its free space, then restart")
   }
 
-  private func setPace() {
+  /// - Parameter intervalBytes: The log after which the next checkpoint is expected.
+  private func setPace(intervalBytes: UInt64) {
     guard let pages = store.checkpointPages else { return }
     let interval = lane.now - checkpoint.begunAt
-    let turns = UInt64(VoterSeat(lane.settings.me, system.raft.configuration.voters)?.turns ?? 2)
+    let turns = UInt64(seat?.turns ?? 2)
     let pace = CheckpointPace(
       begunAt: lane.now, logBytesAtBegin: checkpoint.logBytesAtBegin, pages: pages,
-      logBytes: lane.settings.limits.checkpointLogBytes / turns,
+      logBytes: intervalBytes / turns,
       time: min(Nanoseconds(interval.rawValue / turns), lane.settings.limits.checkpointTimeMax))
     checkpoint.begunAt = lane.now
     checkpoint.pace = pace
-    checkpoint.isFirst = false
+    policy.checkpointBegan()
     checkpoint.turns.begun()
     announceCheckpoint(lane.settings.limits.checkpointTurnMax)
     applier.checkpointBegan()

@@ -34,6 +34,8 @@ extension Store {
     let page = Page(frame)
     page.relabel(kind: .tree, level: level, id: id, birth: epoch)
     install(frame, as: id)
+    entry(id).pointee.use.noteRewritten()
+    state.pointee.rewrittenCount += 1
     return page
   }
 
@@ -63,6 +65,7 @@ extension Store {
       structureVersion &+= 1
       dropFrame(entry)
       dirtyCount -= 1
+      if entry.pointee.use.isRewritten { state.pointee.rewrittenCount -= 1 }
       space.pointee.freeNow(pointer.page.rawValue)
       return
     }

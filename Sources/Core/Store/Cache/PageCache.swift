@@ -24,7 +24,8 @@ package struct PageCache {
   /// The capacity below which the cache cannot shrink now.
   ///
   /// The pages that must stay count twice, because each may be copied. Dirty pages then fill half of a cache that has shrunk
-  /// this far, which is above `dirtyPagesMax`. A checkpoint therefore begins, and afterwards the cache can shrink further.
+  /// this far, which is above `dirtyPagesMax`. If it has borrowed frames, a checkpoint therefore begins, and afterwards the cache can
+  /// shrink further.
   package var capacityMin: Int {
     let staying = store.dirtyCount + store.frozenCount + store.pinnedCount
     let needed = 2 * staying + store.reservedCount + store.headroomFrames + FrameArenas.chunkFrames

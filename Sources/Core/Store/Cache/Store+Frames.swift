@@ -41,6 +41,7 @@ struct PageUse {
   private static let creditMax: UInt8 = 3 * credit
   /// Like `isAccessed`, for the search for idle pages, which has its own pace.
   private static let isActive: UInt8 = 8
+  private static let isRewritten: UInt8 = 16
   private static let isNew: UInt8 = 128
   /// A page that is not accessed is evicted after at most this many revolutions of the hand.
   static let roundsMax = 5
@@ -51,6 +52,11 @@ struct PageUse {
   var isAccessed: Bool { bits & Self.isAccessed != 0 }
 
   @inline(__always) mutating func noteAccess() { bits |= Self.isAccessed | Self.isActive }
+
+  /// Whether the page is a copy of an older one. Valid only while it is dirty.
+  var isRewritten: Bool { bits & Self.isRewritten != 0 }
+
+  mutating func noteRewritten() { bits |= Self.isRewritten }
 
   /// Handles a visit by `PageCache.evictIdlePages`, and returns whether the page was not accessed since the last one.
   mutating func visitForIdleness() -> Bool {

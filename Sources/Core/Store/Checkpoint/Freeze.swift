@@ -73,6 +73,7 @@ extension Store {
     precondition(checkpoint.writes.count == dirtyCount, "all dirty pages are written")
     frozenCount = dirtyCount
     dirtyCount = 0
+    state.pointee.rewrittenCount = 0
   }
 
   /// Freezes and returns leaves and overflow pages, followed by inner pages by level. There may be very many leaves and

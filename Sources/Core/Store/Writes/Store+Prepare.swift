@@ -35,9 +35,9 @@ extension Store {
   private static let framesToLoad = 128
   private var framesToFreeze: Int { space.pointee.bitmapCount }
 
-  /// The number of dirty pages above which a checkpoint is due: three eighths of the frames. Checkpoint pacing keeps
-  /// dirty plus frozen pages within twice that, which leaves a quarter for pins and reservations. Trees with fewer
-  /// pages than this can never reach the threshold, so it does not trigger when all data fits in memory.
+  /// The usual limit of dirty pages: three eighths of the frames. The lane's `CheckpointPolicy` lets rewritten pages exceed it.
+  /// Checkpoint pacing keeps dirty plus frozen pages within twice that, which leaves a quarter for pins and reservations. Trees
+  /// with fewer pages than this can never reach the threshold, so it does not trigger when all data fits in memory.
   package var dirtyPagesMax: Int { 3 * max(0, frames.pointee.framesMax - headroomFrames) / 8 }
 
   /// Prepares a `put` or `delete` of `key` with a value of at most `valueCount` bytes. With `forDelete`, the write is

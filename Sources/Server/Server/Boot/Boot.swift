@@ -335,8 +335,7 @@ package enum Boot {
     let budget = configuration.diskBudget
     var journalSettings = budget.journal
     memoryBudget.apply(to: &journalSettings)
-    settings.limits.checkpointLogBytes = min(settings.limits.checkpointLogBytes, budget.logBytesMax / 4)
-    settings.limits.logRetainedBytesMax = budget.logBytesMax / 2
+    settings.limits.setLogLimit(budget.logBytesMax)
     settings.limits.diskBytesMax = lane.id.lane.index < configuration.cores ? configuration.laneDiskLimit : nil
     let frames = Int(memoryBudget.lanePages) / Store.pageBytes
     var limits = StoreLimits(framesMax: frames, pagesMax: budget.pages)

@@ -38,7 +38,10 @@ enum NodeConstants {
   private static let shards: [BoundConstant<NodeSettings>] = [
     .init("log-cache-bytes", .storage, [1 << 10, 64 << 10]) { $0.raft.cacheBytesMax = $1 },
     .init("append-bytes", .storage, [1 << 10]) { $0.raft.appendBytesMax = $1 },
-    .init("checkpoint-log-bytes", .storage, [64 << 10, 1 << 20]) { $0.limits.checkpointLogBytes = UInt64($1) },
+    .init("checkpoint-log-bytes", .storage, [64 << 10, 1 << 20]) { settings, bytes in
+      settings.limits.checkpointLogBytes = UInt64(bytes)
+      settings.limits.checkpointLogBytesMax = 2 * UInt64(bytes)
+    },
     .init("state-hash-entries", .storage, [4, 16]) { $0.limits.compareEvery = UInt64($1) },
     .init("snapshot-part-bytes", .storage, [2 << 10]) { $0.limits.snapshotPartBytes = $1 },
     .init("merge-entries", .storage, [8]) { $0.limits.mergeEntriesMax = $1 },

@@ -47,8 +47,7 @@ package struct BystanderOptions: Sendable {
   func apply(to settings: inout NodeSettings) {
     settings.servesSQLTables = true
     settings.historyRetention = .seconds(10)
-    settings.limits.checkpointLogBytes = min(settings.limits.checkpointLogBytes, logBytesMax / 4)
-    settings.limits.logRetainedBytesMax = logBytesMax / 2
+    settings.limits.setLogLimit(logBytesMax)
     settings.limits.windowBytes = min(settings.limits.windowBytes, journalSettings.waitingBytesMax / 4)
   }
 

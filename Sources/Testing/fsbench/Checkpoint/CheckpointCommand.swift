@@ -21,8 +21,8 @@ struct CheckpointCommand: ParsableCommand {
       checkpoints. checkpoint/begin is the mean duration of the event-loop turn that starts a checkpoint. \
       checkpoint/write-amplification is the page and log bytes that the leader wrote per byte of keys and values.
 
-      Checkpoint frequency depends on the nodes' memory: a checkpoint starts when three eighths of it are dirty, or \
-      after 64 MiB of log.
+      Checkpoint frequency depends on the nodes' memory: a checkpoint starts when up to two thirds of the page cache \
+      are dirty, or after up to a sixth of log-limit.
       """)
 
   @OptionGroup var report: ReportOptions

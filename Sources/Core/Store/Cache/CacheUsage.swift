@@ -1,0 +1,34 @@
+/// The state of the page cache on which the time of the next checkpoint depends. All counts are pages or frames.
+package struct CacheUsage: Equatable, Sendable {
+  /// Pages changed since the last freeze.
+  package var dirtyPages: Int
+  /// The dirty pages that are copies of older ones. The others are new.
+  package var rewrittenPages: Int
+  /// See `Store.dirtyPagesMax` and `Store.usableFrames`.
+  package var dirtyPagesMax: Int
+  package var usableFrames: Int
+  /// The frames that have been taken for loaded and new pages since the store was opened.
+  package var framesTaken: Int
+  /// Whether the cache has frames of other lanes, which it cannot return while they are dirty.
+  package var hasBorrowed: Bool
+
+  package init(
+    dirtyPages: Int, rewrittenPages: Int, dirtyPagesMax: Int, usableFrames: Int, framesTaken: Int, hasBorrowed: Bool
+  ) {
+    self.dirtyPages = dirtyPages
+    self.rewrittenPages = rewrittenPages
+    self.dirtyPagesMax = dirtyPagesMax
+    self.usableFrames = usableFrames
+    self.framesTaken = framesTaken
+    self.hasBorrowed = hasBorrowed
+  }
+}
+
+extension Store {
+  @inline(__always) package var cacheUsage: CacheUsage {
+    CacheUsage(
+      dirtyPages: dirtyCount, rewrittenPages: state.pointee.rewrittenCount, dirtyPagesMax: dirtyPagesMax,
+      usableFrames: usableFrames, framesTaken: state.pointee.framesTaken,
+      hasBorrowed: frames.pointee.framesMax > limits.framesMax)
+  }
+}
