@@ -66,6 +66,18 @@ import Testing
     #expect(harness.verify().shards.first?.rows == 60)
   }
 
+  @Test func aSeriesOfSmallBatchesFillsItsLeaves() throws {
+    let harness = try Harness()
+    try harness.create()
+    var model = Model()
+    try change(harness, &model, inserting: rows(1_000_000..<1_000_020))
+    for start in stride(from: 0, to: 5_000, by: 20) {
+      try change(harness, &model, inserting: rows(start..<start + 20))
+    }
+    #expect(harness.store.statistics.livePages < 52)
+    try check(harness, model)
+  }
+
   /// The later inserts add 2 % to every leaf.
   @Test func aSeriesOfSmallRecordsLeavesAGapForLaterInserts() throws {
     let harness = try Harness()

@@ -63,8 +63,9 @@ extension Store {
     let tree = try openTree(shard)
     let keepsFree = limits.headroomPages(forDelete: forDelete)
     let pathPages = Int(tree.pointee.height) + 2
-    // Other changes of the batch may divide the first or the last leaf.
-    try reserve(pathPages, keepsFree: keepsFree)
+    // Other changes of the batch may divide the first or the last leaf. The last one may also split twice for a few entries, if they
+    // continue a series.
+    try reserve(2 * pathPages, keepsFree: keepsFree)
     var next = 0
     while next < entries.count {
       let end = try pinLeaf(tree, for: entries, from: next, in: bytes, forDelete: false)
@@ -164,13 +165,14 @@ extension Store {
     tree.pointee.bytes += UInt64(entry.keyCount + entry.valueCount)
     var split = SplitRule.leavingGap
     if leaf.gapCount + leaf.garbage < entry.entryCount, index < leaf.count {
-      split = fillsHalfLeaf(entries, from: next, in: bytes, below: leaf.key(index)) ? .afterNewRecord : .balanced
+      split = isLongSeries(entries, from: next, in: bytes, below: leaf.key(index)) ? .afterNewRecord : .balanced
     }
     let stored = entry.isInline ? entry.value(in: bytes) : writeOverflow(entry.value(in: bytes))
     return place(tree, level: 0, index, key, stored, isOverflow: !entry.isInline, split: split)
   }
 
-  private func fillsHalfLeaf(
+  /// Returns whether the entries below `bound` fill half a leaf, or end their batch and continue the series of an earlier one.
+  private func isLongSeries(
     _ entries: [SortedEntry], from start: Int, in bytes: UnsafeRawBufferPointer, below bound: UnsafeRawBufferPointer
   ) -> Bool {
     var size = 0
@@ -179,7 +181,7 @@ extension Store {
       size += entries[index].entryCount
       if size >= Page.contentCount / 2 { return true }
     }
-    return false
+    return insertSeries.noteSplit(before: bound)
   }
 
   /// Deletes keys that exist. Requires `prepareDeleteSorted`.
