@@ -221,6 +221,7 @@ private struct RecordSequence {
   /// The leaves of an index have so many records that a few random inserts reach nearly all of them. Without a gap, each would then
   /// split. Leaves with fewer than `recordsForGap` stay full (Docs/Decisions/0360).
   private func positionLeavingGap() -> Int {
+    precondition(index == source.count, "only the last record of a leaf leaves a gap")
     var position = source.count
     guard source.count >= Self.recordsForGap else { return position }
     var moved = 0

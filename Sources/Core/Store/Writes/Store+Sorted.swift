@@ -163,7 +163,7 @@ extension Store {
     precondition(!isFound, "a key that is inserted does not exist")
     tree.pointee.rows += 1
     tree.pointee.bytes += UInt64(entry.keyCount + entry.valueCount)
-    var split = SplitRule.leavingGap
+    var split = index == leaf.count ? SplitRule.leavingGap : .automatic
     if leaf.gapCount + leaf.garbage < entry.entryCount, index < leaf.count {
       split = isLongSeries(entries, from: next, in: bytes, below: leaf.key(index)) ? .afterNewRecord : .balanced
     }
