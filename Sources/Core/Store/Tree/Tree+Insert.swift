@@ -157,6 +157,8 @@ enum SplitRule {
   case balanced
   /// The records that follow the new one get a leaf of their own, and all keys below them stay in the left leaf.
   case afterNewRecord
+  /// The new record is the last one, and more will follow. A leaf of many records keeps a gap for later inserts.
+  case leavingGap
 }
 
 /// A record to be inserted.
@@ -201,6 +203,7 @@ private struct RecordSequence {
     case .afterNewRecord:
       // If the new record does not fit on the left, the following ones are smaller than it, and so fit beside it.
       return (0...index).reduce(0) { $0 + entryCount($1) } <= Page.contentCount ? index + 1 : index
+    case .leavingGap: return positionLeavingGap()
     case .balanced: break
     }
     let total = source.usedCount + new.entryCount
@@ -214,6 +217,23 @@ private struct RecordSequence {
     }
     return position
   }
+
+  /// The leaves of an index have so many records that a few random inserts reach nearly all of them. Without a gap, each would then
+  /// split. Leaves with fewer than `recordsForGap` stay full (Docs/Decisions/0360).
+  private func positionLeavingGap() -> Int {
+    precondition(index == source.count, "only the last record of a leaf leaves a gap")
+    var position = source.count
+    guard source.count >= Self.recordsForGap else { return position }
+    var moved = 0
+    while moved + entryCount(position - 1) <= Self.gapBytes, position > source.count / 2 {
+      position -= 1
+      moved += entryCount(position)
+    }
+    return position
+  }
+
+  private static var recordsForGap: Int { 160 }
+  private static var gapBytes: Int { Page.contentCount / 20 }
 }
 
 extension Store {
@@ -224,6 +244,7 @@ extension Store {
     left.prefetchRecords()
     let right = newPage(.tree, level: UInt8(level), isCleared: false)
     let records = RecordSequence(source: left, index: index, new: new)
+    let rule = rule == .automatic && continuesSeries(records) ? .afterNewRecord : rule
     let position = records.splitPosition(rule)
     let separator = copySeparator(records, position, level: level, isShortened: level == 0 && rule != .afterNewRecord)
     for i in position..<records.count { records.append(i, to: right, withoutKey: level > 0 && i == position) }
@@ -237,6 +258,12 @@ extension Store {
       left.take(rest)
     }  // otherwise the left page is unchanged, as with ascending inserts
     addToParent(tree, level: level + 1, left: left, separator, right: right)
+  }
+
+  /// Notes the split of a leaf, and returns whether its new record continues an ascending series in the middle of that leaf.
+  private func continuesSeries(_ records: RecordSequence) -> Bool {
+    guard records.source.level == 0, records.index > 0, records.index < records.source.count else { return false }
+    return insertSeries.noteSplit(before: records.key(records.index + 1))
   }
 
   /// Returns a copy of the shortest key that is greater than every key of the left page and not greater than any key of

@@ -7,6 +7,8 @@
 // first splits off the records that follow it, and then fills one leaf after another:
 //
 //     [ a b │ y z ]   ─►   [ a b c d ][ y z ]   ─►   [ a b c d e f ][ g h i j k l ][ m ][ y z ]
+//
+// Leaves of small records keep a twentieth free (`SplitRule.leavingGap`).
 
 import FSPrimitives
 
@@ -61,8 +63,9 @@ extension Store {
     let tree = try openTree(shard)
     let keepsFree = limits.headroomPages(forDelete: forDelete)
     let pathPages = Int(tree.pointee.height) + 2
-    // Other changes of the batch may divide the first or the last leaf.
-    try reserve(pathPages, keepsFree: keepsFree)
+    // Other changes of the batch may divide the first or the last leaf. The last one may also split twice for a few entries, if they
+    // continue a series.
+    try reserve(2 * pathPages, keepsFree: keepsFree)
     var next = 0
     while next < entries.count {
       let end = try pinLeaf(tree, for: entries, from: next, in: bytes, forDelete: false)
@@ -160,16 +163,16 @@ extension Store {
     precondition(!isFound, "a key that is inserted does not exist")
     tree.pointee.rows += 1
     tree.pointee.bytes += UInt64(entry.keyCount + entry.valueCount)
-    // At the end of a leaf, the automatic rule leaves that leaf full.
-    var split = SplitRule.automatic
+    var split = index == leaf.count ? SplitRule.leavingGap : .automatic
     if leaf.gapCount + leaf.garbage < entry.entryCount, index < leaf.count {
-      split = fillsHalfLeaf(entries, from: next, in: bytes, below: leaf.key(index)) ? .afterNewRecord : .balanced
+      split = isLongSeries(entries, from: next, in: bytes, below: leaf.key(index)) ? .afterNewRecord : .balanced
     }
     let stored = entry.isInline ? entry.value(in: bytes) : writeOverflow(entry.value(in: bytes))
     return place(tree, level: 0, index, key, stored, isOverflow: !entry.isInline, split: split)
   }
 
-  private func fillsHalfLeaf(
+  /// Returns whether the entries below `bound` fill half a leaf, or end their batch and continue the series of an earlier one.
+  private func isLongSeries(
     _ entries: [SortedEntry], from start: Int, in bytes: UnsafeRawBufferPointer, below bound: UnsafeRawBufferPointer
   ) -> Bool {
     var size = 0
@@ -178,7 +181,7 @@ extension Store {
       size += entries[index].entryCount
       if size >= Page.contentCount / 2 { return true }
     }
-    return false
+    return insertSeries.noteSplit(before: bound)
   }
 
   /// Deletes keys that exist. Requires `prepareDeleteSorted`.
