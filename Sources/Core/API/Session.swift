@@ -59,6 +59,9 @@ package enum SessionCall: Sendable {
   /// Runs a program on the start of each range, in parallel and at the snapshot. It does not see the transaction's own writes.
   /// A limit that is a multiple of `ScanResult.countMax` allows that many results for each range. The result is `evaluated`.
   case evaluate([KeyRange], ScanProgram, limit: Int)
+  /// Samples the keys at the start of an ascending range, or without a rate estimates the size of its first shard's part. It sees
+  /// neither the snapshot nor the transaction's own writes, and needs cluster version 4. The result is `surveyed`.
+  indirect case survey(KeyRange, RowSampleRate?)
   /// Divides a range at some of the boundaries of its shards. It needs no transaction. The result is `parts`.
   case divide(KeyRange)
   /// Asks whether ascending ranges have the same committed rows at this timestamp and at the snapshot. The result is `unchanged`,
@@ -126,6 +129,7 @@ extension SessionCall {
   package var usesSnapshot: Bool {
     switch self {
     case .get, .scan, .scanRanges, .evaluate, .checkUnchanged, .expect(_, _, .snapshot), .inspect(_, .snapshot): true
+    case .survey: true
     default: false
     }
   }
@@ -274,6 +278,8 @@ package enum SessionResult: Sendable {
   case parts([KeyRange])
   /// One element for each range.
   case evaluated([EvaluatedRange])
+  /// The rest is nil if the survey covers the whole range.
+  indirect case surveyed(RangeSurvey, rest: KeyRange?)
   case unchanged(Bool)
   indirect case records(RecordPage)
   case sequence(SequenceValues)

@@ -103,6 +103,19 @@ struct RangeCalls {
     return EvaluatedRange(result, covered: covered, rest: rest ?? [])
   }
 
+  // MARK: - Surveys
+
+  /// Executes `SessionCall.survey`.
+  func survey(_ range: KeyRange, at rate: RowSampleRate?, then done: @escaping SessionCalls.Completion) {
+    let request = transaction.request(.survey(range, rate, at: snapshot))
+    client.send(request, until: deadline) { response in
+      guard case .success(.surveyed(let survey, let covered)) = response else {
+        return done(.failure(.problem(client.problem(response, for: request))))
+      }
+      done(.success(.surveyed(survey, rest: range.rest(after: covered))))
+    }
+  }
+
   // MARK: - Changes
 
   /// Executes `SessionCall.checkUnchanged`.

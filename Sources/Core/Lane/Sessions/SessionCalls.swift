@@ -256,6 +256,8 @@ final class SessionCalls {
       rangeCalls(transaction, slot, until: readDeadline).scan(ranges, limit: limit, isTracked: isTracked, then: deliver)
     case .evaluate(let ranges, let program, let limit):
       rangeCalls(transaction, slot, until: readDeadline).evaluate(program, on: ranges, limit: limit, then: done)
+    case .survey(let range, let rate):
+      rangeCalls(transaction, slot, until: readDeadline).survey(range, at: rate, then: done)
     case .checkUnchanged(let ranges, let since):
       rangeCalls(transaction, slot, until: min(readDeadline, lane.now + Self.checkTime))
         .checkUnchanged(ranges, since: since, then: done)

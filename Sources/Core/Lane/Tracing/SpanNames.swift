@@ -50,7 +50,7 @@ extension ShardRequest.Action {
   fileprivate var spanName: String {
     switch self {
     case .get: "get"
-    case .scan, .scanRanges, .evaluate, .readRecords: "scan"
+    case .scan, .scanRanges, .evaluate, .survey, .readRecords: "scan"
     case .lock, .lockTable, .raiseSchemaEpoch, .changeFence: "lock"
     case .check, .checkRange, .checkTable, .checkActive: "validate"
     case .write(let write): write.prepares ? "prepare" : "write"

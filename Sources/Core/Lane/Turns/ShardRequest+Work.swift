@@ -17,7 +17,7 @@ extension ShardRequest {
     case .commit(let writes, let checks): writes.count + checks.count
     case .scan(_, let limit, _): limit
     case .scanRanges(let ranges, let limit, _): max(ranges.count, limit)
-    case .evaluate, .checkRange: Self.rangeRows
+    case .evaluate, .checkRange, .survey: Self.rangeRows
     default: 1
     }
   }
@@ -38,6 +38,7 @@ extension ShardResponse {
     // The rows of a range need no search each.
     case (.page(let rows, _), _): rows.count / 2
     case (.pages(let pages, _), _): pages.reduce(pages.count) { $0 + $1.count / 2 }
+    case (.surveyed, _): ShardRequest.rangeRows
     case (.evaluatedPages(let results, _), _): results.count * ShardRequest.rangeRows
     default: 1
     }

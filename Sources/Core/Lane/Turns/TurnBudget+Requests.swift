@@ -38,7 +38,7 @@ extension TurnBudget {
     let client = ~session.rawValue
     switch call {
     case .begin, .beginWithoutSnapshot, .takeSnapshot, .takeLeaderSnapshot, .getLatest: noteSmallRequest(of: client)
-    case .stage, .storeWrites, .awaitRuns, .evaluate: noteLargeRequest(of: client)
+    case .stage, .storeWrites, .awaitRuns, .evaluate, .survey: noteLargeRequest(of: client)
     case .get(let keys), .inspect(let keys, _), .lock(let keys, _):
       if keys.count > Self.smallRowsMax { noteLargeRequest(of: client) }
     case .write(let changes): if changes.count > Self.smallRowsMax { noteLargeRequest(of: client) }

@@ -25,6 +25,12 @@ extension ShardRequest {
       writer.writeList(ranges) { $1.encode(into: &$0) }
       writer.writeVarint(UInt64(limit))
       writer.writeTimestamp(timestamp)
+    case .survey(let range, let rate, let timestamp):
+      writer.write(RangeSurvey.tag)
+      range.encode(into: &writer)
+      writer.writeBool(rate != nil)
+      rate?.encode(into: &writer)
+      writer.writeTimestamp(timestamp)
     case .lock(let lock):
       writer.write(3 as UInt8)
       lock.encode(into: &writer)
@@ -158,6 +164,11 @@ extension ShardRequest.Action {
       let ranges = try reader.readList(1...TransactionLimits.keysMax, KeyRange.init(from:))
       let limit = try reader.readCount(1...TableLimits.scanRowsMax)
       self = .scanRanges(ranges, limit: limit, at: try reader.readTimestamp() ?? .zero)
+    case RangeSurvey.tag:
+      let range = try KeyRange(from: &reader)
+      guard !range.isDescending else { throw .invalid("a survey in descending order") }
+      let rate = try reader.readBool() ? try RowSampleRate(from: &reader) : nil
+      self = .survey(range, rate, at: try reader.readTimestamp() ?? .zero)
     case 3: self = .lock(try LockRequest(from: &reader))
     case ReclaimRequest.tag: self = .reclaim(try ReclaimRequest(from: &reader))
     case 4:
@@ -315,6 +326,10 @@ extension ShardResponse {
       writer.write(131 as UInt8)
       writer.writeList(results) { $1.encode(into: &$0) }
       covered.encode(into: &writer)
+    case .surveyed(let survey, let covered):
+      writer.write(RangeSurvey.tag)
+      survey.encode(into: &writer)
+      covered.encode(into: &writer)
     case .checked(let count):
       writer.write(3 as UInt8)
       writer.writeVarint(UInt64(count))
@@ -396,6 +411,7 @@ extension ShardResponse {
     case 131:
       let results = try reader.readList(2...TransactionLimits.resultsMax, ScanResult.init(from:))
       self = .evaluatedPages(results, covered: try KeyRange(from: &reader))
+    case RangeSurvey.tag: self = .surveyed(try RangeSurvey(from: &reader), covered: try KeyRange(from: &reader))
     case 3: self = .checked(try reader.readCount(1...TransactionLimits.keysMax))
     case 4:
       let count = try reader.readCount(0...TransactionLimits.writtenRowsMax)

@@ -16,6 +16,9 @@ package struct ShardRequest: Equatable, Sendable {
     /// Runs a program on the committed rows at the start of a range, until it has returned `limit` rows. From cluster version 3 on,
     /// the limit may be that of several results.
     indirect case evaluate(KeyRange, ScanProgram, limit: Int, at: Timestamp)
+    /// Samples the keys at the start of an ascending range, or without a rate estimates its size. It needs cluster version 4. The
+    /// state must be complete through the timestamp, but later changes count too.
+    indirect case survey(KeyRange, RowSampleRate?, at: Timestamp)
     /// Locks rows, waiting if necessary, and reads their latest versions.
     case lock(LockRequest)
     /// Takes locks again that the shard's previous leader has granted.
@@ -99,6 +102,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .get(let keys, _): keys[0]
     case .scan(let range, _, _), .evaluate(let range, _, _, _): range.lower
     case .scanRanges(let ranges, _, _): ranges[0].lower
+    case .survey(let range, _, _): range.lower
     case .checkRange(let range, _, _), .checkTable(let range, _, _): range.lower
     case .lock(let lock): lock.rows[0].key
     case .reclaim(let reclaim): reclaim.claims[0].key
@@ -126,6 +130,7 @@ package struct ShardRequest: Equatable, Sendable {
     switch action {
     case .scan(let range, _, _), .evaluate(let range, _, _, _): range
     case .scanRanges(let ranges, _, _): ranges[0]
+    case .survey(let range, _, _): range
     case .takeSnapshot(let read): read.range
     default: nil
     }
@@ -135,7 +140,7 @@ package struct ShardRequest: Equatable, Sendable {
   package var isWrite: Bool {
     switch action {
     case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
-    case .scanRanges, .takeSnapshot, .leaseVersion, .revokeLeases, .leaseTable, .reclaim: false
+    case .scanRanges, .takeSnapshot, .leaseVersion, .revokeLeases, .leaseTable, .reclaim, .survey: false
     case .write, .stage, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable, .raiseSchemaEpoch: true
     case .changeFence, .forceAbort, .preventPrepare, .forgetAll: true
     }
@@ -153,7 +158,7 @@ package struct ShardRequest: Equatable, Sendable {
   package var readTimestamp: Timestamp? {
     switch action {
     case .get(_, let timestamp), .check(_, _, let timestamp): timestamp
-    case .scanRanges(_, _, let timestamp): timestamp
+    case .scanRanges(_, _, let timestamp), .survey(_, _, let timestamp): timestamp
     case .scan(_, _, let timestamp), .evaluate(_, _, _, let timestamp): timestamp
     case .checkRange(_, _, let timestamp), .checkTable(_, _, let timestamp): timestamp
     default: nil

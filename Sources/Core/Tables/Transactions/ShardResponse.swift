@@ -13,6 +13,8 @@ package enum ShardResponse: Hashable, Sendable {
   indirect case evaluated(ScanResult, covered: KeyRange)
   /// For `evaluate`, if the limit allows several results and there are that many. They are in scan order.
   indirect case evaluatedPages([ScanResult], covered: KeyRange)
+  /// For `survey`.
+  indirect case surveyed(RangeSurvey, covered: KeyRange)
   /// For `check`: the number of rows that were confirmed, at least one.
   case checked(Int)
   /// For `reclaim`: the term in which the transaction now holds the locks.

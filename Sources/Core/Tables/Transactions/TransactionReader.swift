@@ -34,6 +34,7 @@ struct TransactionReader {
     case .evaluate(let range, let program, let limit, let timestamp):
       guard applied.state.canRead(at: timestamp) else { return tooOld }
       return try evaluator.evaluate(program, on: range, limit: limit, at: timestamp, request)
+    case .survey(let range, let rate, _): return try RangeSurveyor(applied: applied).survey(range, at: rate)
     case .lock(let lock): return applied.state.canRead(at: lock.since) ? try readLocked(lock, request) : tooOld
     case .check(let checks, let since, let through):
       return applied.state.canRead(at: since) ? try check(checks, since: since, through: through, id) : tooOld

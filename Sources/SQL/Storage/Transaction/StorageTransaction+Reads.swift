@@ -314,6 +314,35 @@ extension StorageTransaction {
     return true
   }
 
+  // MARK: - Surveys
+
+  /// Estimates the size of an ascending range of a table that is not temporary, from a few pages of each of its shards. It needs
+  /// cluster version 4, and does not see the transaction's own writes.
+  package func estimateSize(of range: KeyRange) throws -> RangeSize {
+    var total = RangeSize()
+    try survey(range, at: nil) { if case .size(let size) = $0 { total.add(size) } }
+    return total
+  }
+
+  /// Calls `visit` with the parts of a sample of a range's keys, under the same conditions as `estimateSize`. The snapshot need not have
+  /// their rows. This visitor has no restrictions.
+  package func sampleKeys(in range: KeyRange, at rate: RowSampleRate, visit: (RowSample) throws -> Void) throws {
+    try survey(range, at: rate) { if case .sample(let sample) = $0 { try visit(sample) } }
+  }
+
+  private func survey(_ whole: KeyRange, at rate: RowSampleRate?, visit: (RangeSurvey) throws -> Void) throws {
+    footprint?.invalidate()
+    var rest: KeyRange? = whole
+    while let range = rest {
+      try session.checkInterrupt()
+      guard case .surveyed(let survey, let next) = try execute([.survey(range, rate)])[0] else {
+        preconditionFailure("the call returns a survey")
+      }
+      rest = next
+      try visit(survey)
+    }
+  }
+
   // MARK: - Reading ahead
 
   /// Executes one call. A read of rows takes those of `readAhead` along.

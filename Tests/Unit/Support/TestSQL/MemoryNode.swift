@@ -305,6 +305,8 @@ final class MemoryHost: SessionHost {
     case .perform(.replicaRule(let command)):
       node.apply(command)
       return .reply(Reply(outcome: .done))
+    // Without pages, ANALYZE reads all rows.
+    case .survey: return .surveyed(.size(RangeSize()), rest: nil)
     case .join, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }
     return .done
