@@ -61,9 +61,12 @@ extension FuzzTarget {
   private static var otherMessages: [PeerMessage] {
     let id = TransactionID(begin: Timestamp(7), coordinator: NodeID(2), user: "ada")
     let wait = TransactionReport.Wait(waiter: Timestamp(7), holder: Timestamp(5))
+    let rows = KeyRange(lower: StateKey.rowPrefix(TableID(100)), upper: StateKey.rowsEnd(of: TableID(100)))
+    let rate = RowSampleRate(hitsPerLeaf: 1 << 24, recordsPerHit: 3, seed: 7)
     let operations: [Operation] = [
       .transaction(TransactionCall(user: "ada", .on(id, .commit))),
       .shard(ShardRequest(id, .abort(StateKey.systemShardKey))),
+      .shard(ShardRequest(id, .survey(rows, rate, at: Timestamp(7)))),
       .linkCommand(.set(LinkRecord()), Term(2)), .replicaRule(ReplicaRuleCommand(.table("t"), count: 5)),
       .settingCommand(SettingCommand(.replicas, 5)),
       .upgradeCommand(.finalize(.first, promises: [.init(node: NodeID(1), incarnation: Incarnation(2))], linkEpoch: 3)),

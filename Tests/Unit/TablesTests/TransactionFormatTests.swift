@@ -145,6 +145,12 @@ import Testing
       .scanRanges([descending, KeyRange(lower: a, upper: b)], limit: 5, at: seven), "82", "02", Golden.a, Golden.b,
       "01",
       Golden.a, Golden.b, "00", "05", Golden.seven)
+    try expect(
+      .survey(KeyRange(lower: a, upper: b), nil, at: seven), "af", Golden.a, Golden.b, "00", "00", Golden.seven)
+    try expect(
+      .survey(KeyRange(lower: a, upper: b), RowSampleRate(hitsPerLeaf: 5, recordsPerHit: 3, seed: 7), at: seven), "af",
+      Golden.a,
+      Golden.b, "00", "01", "05", "03", Golden.seven, Golden.seven)
     try expect(.leaseVersion(a), "5a", Golden.a)
     try expect(.revokeLeases(a), "5b", Golden.a)
     func snapshotRead(_ target: SnapshotRead.Target, indexing table: TableID? = nil) -> ShardRequest.Action {
@@ -292,6 +298,16 @@ import Testing
     try expect(.shardLost, "0b")
     try expect(.wrongShard, "0c")
     try expect(.blocked(by: id, key: a), "0d", Golden.a, Golden.id)
+    var size = RangeSize()
+    (size.rows, size.bytes, size.leaves, size.overflowPages, size.leafRowsMax, size.intents) = (1, 2, 3, 4, 5, 6)
+    try expect(
+      .surveyed(.size(size), covered: KeyRange(lower: a, upper: b)), "af", "00", "010203040506", Golden.a, Golden.b,
+      "00")
+    var sample = RowSample()
+    (sample.keys, sample.leaves, sample.hits, sample.hitRecords) = ([a], 1, 2, 3)
+    try expect(
+      .surveyed(.sample(sample), covered: KeyRange(lower: a, upper: b)), "af", "01", "010203", "01", Golden.a, Golden.a,
+      Golden.b, "00")
     var result = ScanResult()
     (result.rows, result.rowCount, result.groups, result.groupCount) = ([2, 7], 1, [9], 1)
     try expect(

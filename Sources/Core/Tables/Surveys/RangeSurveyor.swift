@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSStore
 
 /// Executes the request `survey`. It reads a bounded number of pages, and never waits for a transaction.
