@@ -68,6 +68,8 @@ import Testing
 
   @Test func theMissingLeavesOfASampleAreReadTogether() throws {
     let rate = SampleRate(hitsPerLeaf: SampleRate.scale / 4, recordsPerHit: 15, seed: 1)
+    // A missing inner page would end the sample early.
+    _ = try estimate(8_000..<20_000)
     var largestGroup = 0
     var isComplete = false
     while !isComplete {

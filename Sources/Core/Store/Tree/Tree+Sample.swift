@@ -55,6 +55,8 @@ extension Store {
   /// A page, and the number of pages of its level for which it stands.
   private struct Probe {
     let pointer: PagePointer
+    /// The first key of the range that the page can have.
+    let start: UnsafeRawBufferPointer
     var weight: Double
     /// Whether the page is on the path to an end of the range. It then stands only for itself.
     var isFirst = false
@@ -71,14 +73,15 @@ extension Store {
     guard compareBytes(from, to) < 0, let tree = try find(shard)?.pointee.tree.pointee, tree.height > 0 else {
       return TreeSize()
     }
-    var current = [Probe(pointer: tree.root, weight: 1, isFirst: true, isLast: true)]
+    var current = [Probe(pointer: tree.root, start: from, weight: 1, isFirst: true, isLast: true)]
     for level in stride(from: UInt8(tree.height - 1), to: 0, by: -1) {
       var ends: [Probe] = []
       var between: [Probe] = []
       for (parent, page) in zip(current, try accessTogether(current.map { $0.pointer }, level: level)) {
         let slots = page.childIndex(from)...page.childIndex(to)
         for slot in slots {
-          var child = Probe(pointer: page.child(slot), weight: parent.weight)
+          let start = slot > slots.lowerBound ? page.key(slot) : parent.start
+          var child = Probe(pointer: page.child(slot), start: start, weight: parent.weight)
           child.isFirst = parent.isFirst && slot == slots.lowerBound
           child.isLast = parent.isLast && slot == slots.upperBound
           if child.isFirst || child.isLast { ends.append(child) } else { between.append(child) }
@@ -88,13 +91,15 @@ extension Store {
     }
 
     var size = TreeSize()
+    let cursor = try self.cursor(shard)
     for (probe, leaf) in zip(current, try accessTogether(current.map { $0.pointer }, level: 0)) {
       func scaled(_ count: Int) -> Int { Int((Double(count) * probe.weight).rounded()) }
       let records = leaf.find(from).index..<leaf.find(to).index
       var bytes = 0
       var overflowPages = 0
       for index in records {
-        bytes += leaf.key(index).count + leaf.valueCount(index)
+        _ = try index == records.lowerBound ? cursor.seek(atOrAfter: probe.start) : cursor.next()
+        bytes += try cursor.key().count + leaf.valueCount(index)
         if leaf.isOverflow(index) { overflowPages += OverflowList.pageCount(leaf.valueCount(index)) }
       }
       size.records += scaled(records.count)
@@ -117,7 +122,7 @@ extension Store {
       passed += probe.weight
       let due = (passed / step).rounded()
       guard due > taken else { continue }
-      kept.append(Probe(pointer: probe.pointer, weight: (due - taken) * step))
+      kept.append(Probe(pointer: probe.pointer, start: probe.start, weight: (due - taken) * step))
       taken = due
     }
     return kept
@@ -158,6 +163,7 @@ extension Store {
     try picker.visit(
       tree.root, level: UInt8(tree.height - 1), start: UnsafeRawBufferPointer(start: nil, count: 0), isLast: true)
     sample.leaves = picker.leaves
+    let cursor = try self.cursor(shard)
     for (pick, leaf) in zip(picker.picks, try accessTogether(picker.picks.map { $0.pointer }, level: 0)) {
       let records = leaf.find(from).index..<leaf.find(to).index
       sample.hits += pick.hits
@@ -166,8 +172,9 @@ extension Store {
       var wanted = random.quotient(pick.hits * records.count, by: rate.recordsPerHit)
       // Selection sampling (Knuth's algorithm S).
       for index in records where wanted > 0 {
+        _ = try index == records.lowerBound ? cursor.seek(atOrAfter: pick.start) : cursor.next()
         guard random.chance(UInt64(wanted), outOf: UInt64(records.upperBound - index)) else { continue }
-        sample.keys.append(Array(leaf.key(index)))
+        sample.keys.append(Array(try cursor.key()))
         wanted -= 1
       }
     }
@@ -182,6 +189,8 @@ extension Store {
 private struct LeafPicker {
   struct Pick {
     let pointer: PagePointer
+    /// The first key of the range that the leaf can have.
+    let start: UnsafeRawBufferPointer
     let hits: Int
     /// Chooses the keys within the leaf.
     let seed: UInt64
@@ -236,21 +245,21 @@ private struct LeafPicker {
     var hits = [Int](repeating: 0, count: Self.childrenMax)
     for _ in 0..<hitCount { hits[Int(random.below(UInt64(Self.childrenMax)))] += 1 }
     let leafSeed = random.next()
-    guard level > 0 else { return pass(Pick(pointer: pointer, hits: hits[0], seed: leafSeed), start: start) }
+    guard level > 0 else { return pass(Pick(pointer: pointer, start: from, hits: hits[0], seed: leafSeed)) }
 
     guard let page = try read(pointer, level: level, start: start) else { return }
     lastChildCount = page.count
     workLeft -= Self.readParentWork
     for slot in page.childIndex(from)...page.childIndex(to) where end == nil {
-      let pick = Pick(pointer: page.child(slot), hits: hits[slot], seed: leafSeed &+ UInt64(slot))
-      pass(pick, start: slot > 0 ? page.key(slot) : start)
+      let leafStart = leaves == 0 ? from : slot > 0 ? page.key(slot) : start
+      pass(Pick(pointer: page.child(slot), start: leafStart, hits: hits[slot], seed: leafSeed &+ UInt64(slot)))
     }
   }
 
   /// Counts a leaf and picks it if it has hits, or else ends before it.
-  private mutating func pass(_ leaf: Pick, start: UnsafeRawBufferPointer) {
+  private mutating func pass(_ leaf: Pick) {
     guard leaf.hits == 0 || picks.count < KeySample.leavesMax else {
-      end = Array(start)
+      end = Array(leaf.start)
       return
     }
     leaves += 1
