@@ -37,7 +37,8 @@ struct AccessChooser {
   /// Returns the scan with the access that meets the goal most cheaply, and the cost of that scan alone.
   func choose(_ goal: PlanGoal = PlanGoal()) -> (scan: Scan, cost: PlanCost) {
     let paths = paths(for: goal)
-    let candidates = paths.indices.map { candidate(paths[$0], at: $0, goal) }
+    var candidates = paths.indices.map { candidate(paths[$0], at: $0, goal) }
+    if paths.count > 1, !goal.isLimited { discountNarrowIndexes(&candidates, paths) }
     let best = candidates.count == 1 ? candidates[0] : cheapest(of: candidates, paths, goal)
     var scan = builder.scan
     scan.access = paths[best.position].access
@@ -148,6 +149,18 @@ struct AccessChooser {
     return candidate
   }
 
+  /// Lowers the cost of the covering indexes that have fewer bytes than the table, if every path reads all rows. Beside a restricted
+  /// path, the choice would depend on the values in the conditions, and a cached plan would have to check them.
+  private func discountNarrowIndexes(_ candidates: inout [Candidate], _ paths: [AccessPath]) {
+    guard candidates.contains(where: { $0.isIndexOnly }), !paths.contains(where: { $0.isRestricted }),
+      !builder.estimator.disabled.contains(.indexScan), let entries = EntryCost(builder.scan)
+    else { return }
+    for (position, path) in paths.enumerated() where candidates[position].isIndexOnly {
+      guard let cost = path.access.index.flatMap(entries.cost) else { continue }
+      candidates[position].cost.total -= path.rows * (AccessPath.wholeIndexRow - cost)
+    }
+  }
+
   private func cheapest(of candidates: [Candidate], _ paths: [AccessPath], _ goal: PlanGoal) -> Candidate {
     let estimator = builder.estimator
     var matching = estimator.rows(of: builder.scan)
@@ -156,7 +169,7 @@ struct AccessChooser {
     }
     let costs = candidates.map { goal.cost(of: $0.cost, rows: matching, $0.match, estimator) }
     let best = costs.indices.reduce(0) { costs[$1] < costs[$0] ? $1 : $0 }
-    // Reading a whole secondary index in no particular order never costs less than one range of the table.
+    // Reading a whole secondary index in no particular order never costs less than a restricted path in the table.
     let contenders = zip(candidates, paths).count {
       $1.access.index == nil || $1.isRestricted || !$0.match.keys.isEmpty
     }

@@ -22,13 +22,14 @@ struct AccessPath {
   /// Whether those keys are expected to fit in memory.
   var mayBeCombined: Bool { rows * Self.keyBytes < Double(Access.Combination.keyBytesMax) }
 
+  /// The table wins a tie with a whole secondary index, unless `EntryCost` knows better.
+  static let wholeIndexRow = 1.01
   private static let collectedKey = 1.5
   private static let keyBytes = 100.0
 
   func cost(isIndexOnly: Bool) -> PlanCost {
     let fetchesRows = access.combination != nil || access.index != nil && !isIndexOnly
-    // The table wins a tie with a whole secondary index.
-    let perRow = fetchesRows ? 1 + Cost.pointRead : isIndexOnly && !isRestricted ? 1.01 : 1
+    let perRow = fetchesRows ? 1 + Cost.pointRead : isIndexOnly && !isRestricted ? Self.wholeIndexRow : 1
     return PlanCost(startup: startup, total: startup + seeking + rows * perRow)
   }
 
