@@ -7,7 +7,7 @@ import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 
-/// ANALYZE: counts a table's rows, summarizes a random sample of them, and stores the result in the catalog.
+/// ANALYZE: counts or estimates a table's rows, summarizes a random sample of them, and stores the result in the catalog.
 struct TableAnalyzer {
   private let editor: SchemaEditor
 

@@ -15,7 +15,7 @@ struct TableSample {
   /// `leaf` is the position of the table that stores the row, and `place` its position in the sample.
   private typealias StoredRow = (row: KeyedRow, leaf: Int, place: Int)
 
-  /// The number of all rows.
+  /// The number of all rows. It is an estimate for a large table.
   private(set) var tableRows = 0
   /// The values of each column, and then of each expression. Those of an expression that has failed for a row are nil.
   private(set) var values: [[SampledValue]?] = []
@@ -26,6 +26,13 @@ struct TableSample {
   /// Each has the positions at which it stores the table's columns.
   private let leaves: [(table: TableDescriptor, layout: TableLayout, positions: [Int])]
   private let memory: MemoryReservation
+  /// The values of one row, and the rows of a full sample.
+  private let width: Int
+  private let size: Int
+  /// A row that has been decoded already is nil.
+  private var reservoir: [StoredRow?] = []
+  private var offeredRows = 0
+  private var random: SeededRandom
 
   private static let rowsMax = 10_000
   private static let valuesMax = 160_000
@@ -43,43 +50,76 @@ struct TableSample {
       ($0, try editor.transaction.layout(of: $0.ignoringCollatorVersions), try $0.positions(ofColumnsOf: table))
     }
     memory = MemoryReservation(editor.node.memory)
+    width = max(1, columns.count + expressions.count)
+    size = min(Self.rowsMax, Self.valuesMax / width, editor.node.engine.memory.limit / (1_024 * width) + 1)
+    random = SeededRandom(seed: editor.node.host.random())
     values = Array(repeating: [], count: columns.count + expressions.count)
     try draw()
   }
 
-  /// Reservoir sampling (Vitter's algorithm R). Most rows that enter the sample of a large table are replaced again, so a row is
-  /// decoded only at the end, unless it is large.
+  /// Reads all rows, unless the table turns out to be so large that `PageSampler` should choose some.
   private mutating func draw() throws {
-    let width = max(1, values.count)
-    let size = min(Self.rowsMax, Self.valuesMax / width, editor.node.engine.memory.limit / (1_024 * width) + 1)
-    let rowBytes = 128 * width
-    var reservoir: [StoredRow?] = []
-    var random = SeededRandom(seed: editor.node.host.random())
-    var tableBytes = 0
-    for leaf in leaves.indices {
-      try editor.transaction.storage.scanBlocks(leaves[leaf].layout.wholeRange, .never) { block in
-        tableBytes += block.byteCount
-        if (tableRows + block.count) * width > Self.laneValuesMax || tableBytes > Self.laneBytesMax {
-          editor.node.leaveLane()
-        }
-        for index in 0..<block.count {
-          tableRows += 1
-          let place = tableRows <= size ? tableRows - 1 : Int(random.next() % UInt64(tableRows))
-          guard place < size else { continue }
-          if tableRows <= size {
-            try memory.add(rowBytes + width * MemoryLayout<SampledValue>.stride)
-            reservoir.append(nil)
-          }
-          let row = KeyedRow(key: [UInt8](copying: block.key(at: index)), row: [UInt8](copying: block.row(at: index)))
-          let isSmall = row.key.count + row.row.count <= rowBytes
-          reservoir[place] = isSmall ? (row, leaf, place) : nil
-          if !isSmall { try decode([(row, leaf, place)]) }
-        }
-      }
+    if let sampler = try scanUnlessLarge() {
+      reservoir = []
+      offeredRows = 0
+      values = Array(repeating: [], count: values.count)
+      memory.releaseAll()
+      let seed = random.next()
+      tableRows = try sampler.draw(seed: seed) { row, leaf in try offer(from: leaf) { row } }
+    } else {
+      tableRows = offeredRows
     }
     for start in stride(from: 0, to: reservoir.count, by: Self.batchRows) {
       try decode(reservoir[start...].prefix(Self.batchRows).compactMap { $0 })
     }
+    reservoir = []
+  }
+
+  /// Offers all rows and returns nil, or stops early and returns the sampler to use instead. A small table costs no further request.
+  private mutating func scanUnlessLarge() throws -> PageSampler? {
+    let storage = editor.transaction.storage
+    let block = RowBlock(keepsKeys: true)
+    var tableBytes = 0
+    var hasProbed = false
+    for leaf in leaves.indices {
+      let reader = RangeReader()
+      var ranges = [leaves[leaf].layout.wholeRange]
+      reader.begin(&ranges, .never, storage)
+      while !reader.isFinished {
+        try editor.node.checkInterrupt()
+        try reader.read(rowsMax: SQLLimits.batchRowsMax, into: block, storage)
+        tableBytes += block.byteCount
+        if (offeredRows + block.count) * width > Self.laneValuesMax || tableBytes > Self.laneBytesMax {
+          editor.node.leaveLane()
+        }
+        for index in 0..<block.count {
+          try offer(from: leaf) {
+            KeyedRow(key: [UInt8](copying: block.key(at: index)), row: [UInt8](copying: block.row(at: index)))
+          }
+        }
+        guard !hasProbed, tableBytes > PageSampler.probedBytesMin else { continue }
+        hasProbed = true
+        if let sampler = try PageSampler(of: leaves.map { $0.layout }, count: size, editor) { return sampler }
+      }
+    }
+    return nil
+  }
+
+  /// Reservoir sampling (Vitter's algorithm R). Most rows that enter the sample of a long scan are replaced again, so a row is
+  /// decoded only at the end, unless it is large.
+  @inline(__always) private mutating func offer(from leaf: Int, _ makeRow: () -> KeyedRow) throws {
+    offeredRows += 1
+    let place = offeredRows <= size ? offeredRows - 1 : Int(random.next() % UInt64(offeredRows))
+    guard place < size else { return }
+    let rowBytes = 128 * width
+    if offeredRows <= size {
+      try memory.add(rowBytes + width * MemoryLayout<SampledValue>.stride)
+      reservoir.append(nil)
+    }
+    let row = makeRow()
+    let isSmall = row.key.count + row.row.count <= rowBytes
+    reservoir[place] = isSmall ? (row, leaf, place) : nil
+    if !isSmall { try decode([(row, leaf, place)]) }
   }
 
   private mutating func decode(_ stored: [StoredRow]) throws {

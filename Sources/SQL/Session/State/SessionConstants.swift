@@ -10,6 +10,8 @@ package struct SessionConstants: Sendable {
   package var allowsParallelScans = true
   /// In bytes. It can be below the minimum of `work_mem`.
   package var workMemoryMax = Int.max
+  /// ANALYZE samples the pages of a table that has more, instead of reading all rows.
+  package var analyzedPagesMax = 8_192
   package var disabledRules: RuleSet = []
   package var disabledMethods: PlanMethods = []
   /// The meaning of `plan_cache_mode = auto`.

@@ -41,6 +41,7 @@ struct SQLConstants {
   private static let plans: [Constant] = [
     .init("plan-cache-bytes", .plans, [0, 256 << 10], rarity: 4) { $0.planCacheBytes = $1 },
     .init("custom-plans", .plans, [1], rarity: 4) { if $1 != 0 { $0.sessions.automaticPlanCacheMode = .custom } },
+    .init("analyzed-pages", .plans, [64], rarity: 4) { $0.sessions.analyzedPagesMax = $1 },
   ]
 
   /// They have the names of the parameters, such as `enable_seqscan`.
