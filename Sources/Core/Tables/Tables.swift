@@ -65,6 +65,7 @@
 //     TableLocks     TableLockCommands                               TableLockLookup
 //     Scans                                                          BlockScanner, CellLocator
 //     Pushdown                                                       ScanEvaluator, ScanRunner
+//     Surveys                                                        RangeSurveyor
 //     Changes        ChangeCapture, SubscriptionCommands             ChangeIndexReader
 //     Shards         JobCommands, SpanCommands                       MergeChunkReader
 //     Colocation     SharedTableCommands
