@@ -250,6 +250,8 @@ package struct SQLState: Hashable, Sendable {
   @inlinable package static var typedValueBytesMax: Int { smallValueBytes }
   /// The fewest rows that repay the preparation of a typed vector or a kernel. Only tests change it, like `batchRowsMax`.
   nonisolated(unsafe) package static var kernelRowsMin = 16
+  /// Bytes of a table from which on the optimizer does not expect it in the cache. Only tests change it, like `batchRowsMax`.
+  nonisolated(unsafe) package static var largeTableBytes = 32 << 20
   /// Levels of nesting in a statement or a value.
   package static let depthMax = 1_000
   /// Levels of an expression or a common table after binding, together with those of the queries that it uses.

@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLPlanner
+import FSSQLTypes
 
 /// The cost of reading all entries of a covering index in place of all rows of a large table (Docs/Decisions/0361).
 ///
@@ -12,7 +13,6 @@ struct EntryCost {
 
   /// What a row or an entry takes in a page besides its values.
   private static let overheadBytes = 30.0
-  private static let tableBytesMin = Double(32 << 20)
   /// The cost of an entry of no size. With `costPerWidth`, an entry of half its row's size costs as much as the row.
   private static let costMin = 0.75
   private static let costPerWidth = 0.5
@@ -22,7 +22,7 @@ struct EntryCost {
     guard let statistics = scan.statistics else { return nil }
     let columns = statistics.columns.dropLast(statistics.expressions?.count ?? 0)
     let rowBytes = columns.reduce(Self.overheadBytes) { $0 + (Self.bytes(of: $1) ?? 0) }
-    guard statistics.rows * rowBytes >= Self.tableBytesMin else { return nil }
+    guard statistics.rows * rowBytes >= Double(SQLLimits.largeTableBytes) else { return nil }
     self.statistics = statistics
     primaryKey = scan.table.primaryKey?.columns ?? []
     self.rowBytes = rowBytes

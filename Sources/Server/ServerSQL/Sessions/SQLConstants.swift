@@ -17,6 +17,7 @@ struct SQLConstants {
   private var sessions = SessionConstants()
   private var batchRows = SQLLimits.batchRowsMax
   private var kernelRows = SQLLimits.kernelRowsMin
+  private var largeTableBytes = SQLLimits.largeTableBytes
   private var sliceWork = ScheduledFiber.sliceWork
 
   /// `cacheBytes` is the default size of each cache.
@@ -30,6 +31,7 @@ struct SQLConstants {
   func install() {
     SQLLimits.batchRowsMax = batchRows
     SQLLimits.kernelRowsMin = kernelRows
+    SQLLimits.largeTableBytes = largeTableBytes
     ScheduledFiber.sliceWork = sliceWork
     SessionConstants.current = sessions
   }
@@ -42,6 +44,7 @@ struct SQLConstants {
     .init("plan-cache-bytes", .plans, [0, 256 << 10], rarity: 4) { $0.planCacheBytes = $1 },
     .init("custom-plans", .plans, [1], rarity: 4) { if $1 != 0 { $0.sessions.automaticPlanCacheMode = .custom } },
     .init("analyzed-pages", .plans, [64], rarity: 4) { $0.sessions.analyzedPagesMax = $1 },
+    .init("large-table-bytes", .plans, [1], rarity: 4) { $0.largeTableBytes = $1 },
   ]
 
   /// They have the names of the parameters, such as `enable_seqscan`.
