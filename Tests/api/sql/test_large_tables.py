@@ -6,6 +6,7 @@ import unittest
 import constants
 import marks
 import postgres
+import psycopg
 from cluster import Cluster, free_ports
 
 ROWS = 30000
@@ -120,6 +121,101 @@ class Samples(Case):
         for node in (1, 2, 3):
             self.connect(node)
             self.check_statistics("t")
+
+
+@marks.observes("plans")
+class Counts(Case):
+    """Every table that has statistics counts as large."""
+
+    COUNT = "select count(*) from t"
+    INDEXED = "Index Only Scan using by_customer"
+
+    def start(self, nodes=1):
+        super().start(nodes, "large-table-bytes=1")
+
+    def fill(self, table):
+        """Inserts 300 rows. Each customer from 1 to 9 has 30, and the others have none."""
+        self.sql.execute(f"insert into {table} select g, nullif(g % 10, 0), repeat(chr(97 + g % 3), 180) from generate_series(1, 300) g")
+        self.sql.execute(f"create index by_customer on {table} (customer)")
+        self.sql.execute(f"analyze {table}")
+
+    def create_indexed(self):
+        self.sql.execute("create table t (id int primary key, customer int, note text)")
+        self.fill("t")
+        self.assertIn(self.INDEXED, self.plan(self.COUNT))
+
+    def test_policies_hide_entries_as_they_hide_rows(self):
+        self.start()
+        self.create_indexed()
+        self.sql.execute("create role reader; grant select on t to reader; alter table t enable row level security")
+        self.sql.execute("create policy visible on t using (true)")
+        for condition, scan, rows in ("customer % 2 = 0", self.INDEXED, 120), ("id % 2 = 0", self.INDEXED, 150), ("note < 'b'", "Seq Scan", 100):
+            with self.subTest(condition):
+                self.sql.execute(f"reset role; alter policy visible on t using ({condition})")
+                self.sql.execute("set role reader")
+                self.assertIn(scan, self.plan(self.COUNT))
+                self.assertEqual(self.value(self.COUNT), rows)
+
+    def test_each_partition_is_counted_in_its_part_of_the_index(self):
+        self.start()
+        self.sql.execute("""
+            create table t (id int primary key, customer int, note text) partition by range (id);
+            create table low partition of t for values from (1) to (101);
+            create table others partition of t default;
+            create table reordered (note text, customer int, id int not null);
+            alter table t attach partition reordered for values from (101) to (151)""")
+        self.fill("t")
+        self.assertIn("Index Only Scan", self.plan(self.COUNT))
+        self.assertNotIn("Seq Scan", self.plan(self.COUNT))
+        self.sql.execute("update t set id = id + 1000 where id <= 20")
+        self.assertEqual(self.sql.execute("select count(*), count(customer), sum(id) from t").fetchone(), (300, 270, 65150))
+
+        reader = self.enterContext(postgres.connect(self.cluster, prepare_threshold=None))
+        self.sql.execute("create table late (like t); insert into late (id) values (-1), (-2)")
+        self.sql.execute("alter table t attach partition late for values from (-10) to (0)")
+        self.sql.execute("alter table t detach partition reordered")
+        self.assertEqual(reader.execute(self.COUNT).fetchone(), (252,))
+
+    def test_the_past_is_counted_only_in_the_indexes_of_its_time(self):
+        self.start()
+        self.create_indexed()
+        self.sql.execute("delete from t where id <= 10")
+        commit = self.value("select fs_last_commit()")
+        self.sql.execute("delete from t where id <= 50; update t set customer = 11 where id > 200")
+        self.sql.execute("create index newer on t (id)")
+        self.assertEqual(self.value(self.COUNT), 250)
+        self.assertEqual(self.value(f"select count(*) from fs_as_of(null::t, {commit})"), 290)
+        self.sql.execute(f"set filestore.as_of = '@{commit}'")
+        self.assertIn(self.INDEXED, self.plan(self.COUNT))
+        self.assertEqual(self.value(self.COUNT), 290)
+
+    def test_a_serializable_count_conflicts_with_insertions_and_deletions(self):
+        self.start()
+        self.create_indexed()
+        other = self.enterContext(postgres.connect(self.cluster, prepare_threshold=None))
+        for change in "insert into t (id) values (1000 + {})", "delete from t where id = {}":
+            with self.subTest(change):
+                for session in self.sql, other:
+                    session.execute("begin isolation level serializable")
+                    session.execute(self.COUNT)
+                self.sql.execute(f"{change.format(1)}; commit")
+                with self.assertRaises(psycopg.errors.SerializationFailure):
+                    other.execute(f"{change.format(2)}; commit")
+                other.execute("rollback")
+        self.assertEqual(self.value(self.COUNT), 300)
+
+    def test_each_node_counts_the_latest_entries(self):
+        self.start(3)
+        self.create_indexed()
+        writer = self.sql
+        for node in (1, 2, 3):
+            self.connect(node)
+            self.cluster.wait(lambda: self.INDEXED in self.plan(self.COUNT), "the node has the statistics")
+            writer.execute(f"delete from t where id = {node}")
+            self.assertEqual(self.value(self.COUNT), 300 - node)
+            with self.sql.transaction(force_rollback=True):
+                self.sql.execute("insert into t (id) values (0); update t set customer = 11 where id = 100")
+                self.assertEqual(self.value(self.COUNT), 301 - node)
 
 
 @marks.observes("plans", "storage")
