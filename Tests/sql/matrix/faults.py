@@ -12,6 +12,7 @@ NOTICED_BY_SCRIPTS = {
     "privileges": "grant insert on item to bob",
     "indexes": "drop index item_by_length",
     "large-values": "update item set body = left(body, -1) where id = 1",
+    "medium-values": "update item set body = left(body, -1) where id = 1",
     "publications": "select pg_replication_slot_advance('publications', pg_current_wal_lsn())",
     "output-plugins": "select pg_replication_slot_advance('output_plugins_json', pg_current_wal_lsn())",
     "feeds": "update item set label = label",
