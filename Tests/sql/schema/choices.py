@@ -183,6 +183,8 @@ class Choices:
             return f"tester.tick({self.constant(column)})"
         if column.type == "text" and self.chance(0.15, "large values"):
             return f"tester.large({self.one(1, 2)})"
+        if column.type == "text" and self.chance(0.3, "medium values"):
+            return f"tester.medium({self.one(1, 2, 3, 4)})"
         return self.constant(column)
 
     def expression(self, columns):

@@ -692,7 +692,13 @@ def move_of_a_partitioned_table(difference):
 @rule(Remedy.OMIT_STEP)
 def large_value_in_a_key(difference):
     """A key has at most 4 KiB, and is not compressed (Docs/SQL.md)."""
-    return difference.states[:1] == ("54000",) and "index row size" in difference.ours.message and difference.history_has(r"tester\.large")
+    return difference.states[:1] == ("54000",) and "index row size" in difference.ours.message and difference.history_has(r"tester\.(large|medium)")
+
+
+@rule(Remedy.OMIT_STEP)
+def medium_value_in_an_index(difference):
+    """PostgreSQL limits an index row to 2,704 bytes after compression. Here, only the key is limited, to 4 KiB (Docs/SQL.md)."""
+    return difference.states[1:] == ("54000",) and "index row" in difference.theirs.message and difference.history_has(r"tester\.medium")
 
 
 @rule(Remedy.OMIT_STEP)

@@ -20,6 +20,11 @@ create function tester.twice(value bigint) returns bigint language plpgsql immut
 -- Returns a text that FileStore stores outside its row.
 create function tester.large(variant int) returns text language sql immutable return repeat(variant::text || 'x', 40000);
 
+-- Returns a text of about 2, 4, 6 or 20 KB. That with an even variant compresses far better. FileStore compresses it, or stores it outside its row.
+create function tester.medium(variant int) returns text language sql immutable return (
+  select string_agg(md5((case variant % 2 when 0 then variant else g end)::text), '' order by g)
+  from generate_series(1, (array[70, 120, 190, 630])[variant]) g);
+
 -- Reports a trigger's variables. The arguments choose what else it does.
 create function tester.trace() returns trigger language plpgsql as $$
 declare
