@@ -19,6 +19,7 @@
 // - AddOns/: the functions of extensions and text search that need the catalog.
 // - Builtins/: which of PostgreSQL's built-in objects FileStore implements, and types such as `regprocedure`.
 // - Partitions/: the tables and functions that describe partition trees.
+// - Sizes/: the sizes of tables and indexes, and what a rebuild would save.
 // - Inheritance/: the parents of tables, and the columns and checks that come from them.
 // - Routines/: lists and prints the routines, operators and casts that users have created.
 //

@@ -163,7 +163,8 @@ class Settings(unittest.TestCase):
 
         def is_plausible():
             table, indexes, database = self.row(query)
-            return 300_000 < table < 900_000 and 10_000 < indexes < table < database
+            # The rows have about 500 KB, and a page is at least half full.
+            return 400_000 < table < 1_100_000 and table % 16_384 == 0 and 10_000 < indexes < table < database
 
         self.database.wait(is_plausible, "the sizes are plausible")
         earlier = checkpoints()
