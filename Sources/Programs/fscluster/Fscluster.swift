@@ -18,6 +18,7 @@ import FSPrimitives
 /// - Rows/, Export/, Shards/ and Transactions/: the parts of the commands that work on data.
 /// - Status/ and Diagnostics/: the status report, and the commands `doctor`, `top`, `profile` and `debug-bundle`.
 /// - Check/: the command `check`, and its stored result.
+/// - Sizes/: the command `sizes`.
 /// - Rehearsal/: the command `backup rehearse`, and its scratch node.
 /// - Rewrites/: the commands that start an online rewrite.
 /// - Locks/: the commands `lock`, `locks` and `leases`.
@@ -56,7 +57,8 @@ struct Fscluster: ParsableCommand {
       RewriteCommand.self, DistributeCommand.self, UndistributeCommand.self, SplitGroupCommand.self,
       IsolateCommand.self,
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
-      CheckCommand.self, DoctorCommand.self, TopCommand.self, ProfileCommand.self, DebugBundleCommand.self,
+      SizesCommand.self, CheckCommand.self, DoctorCommand.self, TopCommand.self, ProfileCommand.self,
+      DebugBundleCommand.self,
       SettingsCommand.self, ClockCommand.self, Upgrade.self,
       FormatCommand.self, Inspect.self, Verify.self, Dump.self, Keys.self, Kubernetes.self, CompletionCommand.self,
       DevelopmentCommand.self,

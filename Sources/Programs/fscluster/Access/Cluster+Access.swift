@@ -38,9 +38,16 @@ extension ClientResponse {
 extension Cluster {
   /// Runs one SQL statement, and returns the whole response. `database` is nil for the default one. Names outside `pg_catalog`
   /// must have their schema.
-  @discardableResult func execute(_ statement: String, in database: String? = nil) throws(CommandError) -> [UInt8] {
-    let response = try ClientResponse.toSQL(statement, in: database) { (request) throws(CommandError) in
-      try self.response(to: request)
+  @discardableResult func execute(_ statement: String, in database: String? = nil, timeoutMilliseconds: UInt32? = nil)
+    throws(CommandError) -> [UInt8]
+  {
+    let response = try ClientResponse.toSQL(statement, in: database) { (original) throws(CommandError) in
+      var request = original
+      if let timeoutMilliseconds {
+        request.timeoutMilliseconds = timeoutMilliseconds
+        request.attemptMilliseconds = timeoutMilliseconds
+      }
+      return try self.response(to: request)
     }
     guard let problem = response.problem else { return response.body }
     guard let state = problem.sqlState, problem.retry != .unknown else { throw Cluster.error(problem) }
@@ -52,10 +59,12 @@ extension Cluster {
   }
 
   /// Runs a query, and decodes each row as an object whose keys are the column names.
-  func query<Row: Decodable>(_ type: Row.Type, _ statement: String, in database: String? = nil) throws(CommandError)
+  func query<Row: Decodable>(
+    _ type: Row.Type, _ statement: String, in database: String? = nil, timeoutMilliseconds: UInt32? = nil
+  ) throws(CommandError)
     -> [Row]
   {
-    let body = try execute(statement, in: database)
+    let body = try execute(statement, in: database, timeoutMilliseconds: timeoutMilliseconds)
     do { return try FileStore.SQLResult(json: body).rows(as: type) } catch {
       throw .failed(
         "cannot parse the result of a query: \(error)", next: "The server may be running a different version.")

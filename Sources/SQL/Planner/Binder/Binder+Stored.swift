@@ -119,7 +119,9 @@ extension Binder {
   private static let functionsOfFourthVersion: Set<String> = ["fs_as_of", "fs_last_commit", "fs_snapshot_at"]
 
   /// The system tables that release 1.2 lacks.
-  private static let tablesOfFourthVersion: Set<String> = ["fs_all_rewrites", "fs_busiest_tenants", "fs_rewrites"]
+  private static let tablesOfFourthVersion: Set<String> = [
+    "fs_all_rewrites", "fs_busiest_tenants", "fs_rewrites", "fs_sizes",
+  ]
 
   /// Throws 55000 if a node of the previous release could not read a definition with this call.
   func checkCanStore(callOf function: Function) throws {
