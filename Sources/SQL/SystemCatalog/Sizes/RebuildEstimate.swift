@@ -24,6 +24,7 @@ struct RebuildEstimate {
   private let new: TableLayout
   /// The layout of the rows to which the entries of an index point. Nil for a table.
   private let indexed: TableLayout?
+  private let largeValues: LargeValueSettings
   private let node: NodeClient
 
   /// The rows in the sample of a whole relation, and the least in that of a partition.
@@ -31,6 +32,8 @@ struct RebuildEstimate {
   /// A sample of large rows is smaller, so that it has about this size.
   private static let sampleBytes = 4 << 20
   private static let rowsPerRequest = 8
+  /// The usual size of the key of a chunk.
+  private static let chunkKeyBytes = 28
   /// Leaves count as sparse below this share of use. A split leaves them half full, so new storage is never sparse.
   private static let sparseFill = 0.4
   /// The share of use in leaves that were filled in a random order.
@@ -42,6 +45,7 @@ struct RebuildEstimate {
   init(of table: TableDescriptor, index: IndexDescriptor?, _ view: SystemView) throws {
     // No key is computed, so the versions of collators do not matter.
     let rows = try view.transaction.layout(of: table.ignoringCollatorVersions)
+    largeValues = view.session.statement.largeValueSettings
     node = view.node
     guard var rebuilt = index else {
       var rewritten = table
@@ -146,7 +150,8 @@ struct RebuildEstimate {
       comparison.newSpace += RowSpace.bytes(keyCount: stored.key.count, rowCount: stored.row.count)
       return
     }
-    let pointerBytes = kept.isEmpty ? 0 : PointerRow.prefixBytes(pointers: kept.count)
-    comparison.newSpace += RowSpace.bytes(keyCount: stored.key.count, rowCount: encoded.count + pointerBytes)
+    let sizes = try largeValues.storedSizes(of: encoded, keeping: kept, in: new)
+    comparison.newSpace += RowSpace.bytes(keyCount: stored.key.count, rowCount: sizes.row)
+    for count in sizes.chunks { comparison.newSpace += RowSpace.bytes(keyCount: Self.chunkKeyBytes, rowCount: count) }
   }
 }
