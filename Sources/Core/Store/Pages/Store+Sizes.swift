@@ -10,4 +10,12 @@ extension Store {
     let leafBytes = Page.entryCount(keyCount: keyCount, storedCount: OverflowList.byteCount(valueCount))
     return (leafBytes, OverflowList.pageCount(valueCount))
   }
+
+  /// Returns the bytes that a record takes in a compact leaf whose keys share `prefixCount` bytes, if its value has no template.
+  /// Returns nil if it would be a full record.
+  package static func compactSpace(keyCount: Int, prefixCount: Int, valueCount: Int) -> Int? {
+    let keyRest = keyCount - min(prefixCount, Page.prefixMax)
+    guard keyRest <= ShortRecord.keyRestMax, valueCount <= ShortRecord.valueRestMax else { return nil }
+    return Page.slotCount + ShortRecord(keyRest: keyRest, valueRest: valueCount, template: 0).byteCount
+  }
 }

@@ -100,6 +100,7 @@ struct RebuildEstimate {
     // A fixed seed gives the same estimate for as long as the table is unchanged.
     let rate = RowSampleRate(probability: min(1, Double(count) / Double(size.rows)), in: size, seed: 0)
     var comparison = Comparison()
+    var previousKey: [UInt8] = []
     try storage.sampleKeys(in: old.wholeRange, at: rate) { sample in
       for start in stride(from: 0, to: sample.keys.count, by: Self.rowsPerRequest) {
         try node.checkInterrupt()
@@ -108,7 +109,8 @@ struct RebuildEstimate {
           let stored = KeyedRow(key: key, row: row)
           comparison.oldSpace += RowSpace.bytes(keyCount: key.count, rowCount: row.count)
           if let indexed {
-            comparison.newSpace += try space(ofEntry: stored, of: indexed)
+            comparison.newSpace += try space(ofEntry: stored, after: previousKey, of: indexed)
+            previousKey = key
           } else {
             try compare(row: stored, &comparison)
           }
@@ -119,7 +121,7 @@ struct RebuildEstimate {
   }
 
   /// Returns the space of an entry in the newest format, which has the same key.
-  private func space(ofEntry entry: KeyedRow, of rows: TableLayout) throws -> Int {
+  private func space(ofEntry entry: KeyedRow, after previousKey: [UInt8], of rows: TableLayout) throws -> Int {
     let rowKey = try rows.rowKey(in: entry)
     var values = [Datum](repeating: .null, count: old.table.columns.count)
     if !old.decoder.isEmpty {
@@ -132,7 +134,7 @@ struct RebuildEstimate {
     let isUnique = old.index?.isUnique == true && !entry.key.suffix(suffix.count).elementsEqual(suffix)
     var buffer: [UInt8] = []
     let encoded = try new.entry(for: values, rowKey: rowKey, isUnique: isUnique, buffer: &buffer)
-    return RowSpace.bytes(keyCount: entry.key.count, rowCount: encoded.count)
+    return RowSpace.bytes(entryKey: entry.key, neighbour: previousKey, rowCount: encoded.count)
   }
 
   /// The values that are outside the row already are not read. A rewrite would store them in the same way.
