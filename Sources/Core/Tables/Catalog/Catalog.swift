@@ -188,10 +188,10 @@ import FSStore
     isSystemCatalog = false
   }
 
-  package func table(_ id: TableID) -> Table? { parts.tables[id] }
+  package func table(_ id: TableID) -> Table? { parts.tables.byID[id] }
 
   /// A cheap form of `table(id) != nil`.
-  package func hasTable(_ id: TableID) -> Bool { parts.tables.contains(id) }
+  package func hasTable(_ id: TableID) -> Bool { parts.tables.byID.contains(id) }
 
   package func table(named name: UnsafeRawBufferPointer) -> Table? {
     // The search frees nothing. Unless the compiler knows that, it retains all arrays of the index, which doubles the cost.

@@ -6,7 +6,8 @@ import FSSchema
 /// A table can be *hidden*, so that only its id resolves. Of several tables with one name, the one that was revealed last
 /// is found.
 package struct TableIndex: Sendable {
-  private var byID = SortedMap<TableID, Table>()
+  /// `Catalog` searches it directly, because a call on an index that is stored in a class copies the whole index.
+  private(set) var byID = SortedMap<TableID, Table>()
   /// Nil while the index has only the table with which it was created. There can be thousands of shards of one table.
   private var names: NameIndex?
   /// The tables that `hide` was called for.
@@ -27,7 +28,6 @@ package struct TableIndex: Sendable {
   var last: Table? { byID.last }
 
   @inline(__always) package subscript(id: TableID) -> Table? { byID[id] }
-  @inline(__always) func contains(_ id: TableID) -> Bool { byID.contains(id) }
 
   @inline(__always) package func table(named name: UnsafeRawBufferPointer) -> Table? {
     if case .some = names { return names?.table(named: name) }
