@@ -522,8 +522,11 @@ extension ByteReader {
   package mutating func readList<Element>(
     _ counts: ClosedRange<Int>, _ read: (inout ByteReader) throws(DecodeError) -> Element
   ) throws(DecodeError) -> [Element] {
+    let count = try readCount(counts)
     var list: [Element] = []
-    for _ in 0..<(try readCount(counts)) { list.append(try read(&self)) }
+    // The count is not trusted, so a long list still grows as its elements are read.
+    if count > 0 { list.reserveCapacity(min(count, 64)) }
+    for _ in 0..<count { list.append(try read(&self)) }
     return list
   }
 
