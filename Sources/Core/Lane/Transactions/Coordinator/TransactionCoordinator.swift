@@ -70,7 +70,7 @@ package final class TransactionCoordinator {
     let finish: (Result<Timestamp, Problem>) -> Void = { [self] result in
       done(
         result.flatMap { timestamp in
-          guard pool.allows(claimant) else {
+          guard pool.take(for: claimant) else {
             lane.statistics.overloaded += 1
             return .failure(pool.rejection(of: claimant, .overloaded, remedy: "End some, or use another node."))
           }
@@ -110,11 +110,16 @@ package final class TransactionCoordinator {
   /// Begins a read committed transaction at once, or returns nil if it has to wait for `begin`. Its timestamp is only an ID: see
   /// `TransactionIDSource`.
   func beginWithoutSnapshot(user: String, for claimant: Claimant) -> Transaction? {
-    guard pool.allows(claimant), let timestamp = ids.take() else { return nil }
+    guard pool.take(for: claimant) else { return nil }
+    guard let timestamp = ids.take() else {
+      pool.release(for: claimant)
+      return nil
+    }
     return add(
       timestamp, user: user, for: claimant, .readCommitted, isReadOnly: false, firstNewTable: lane.catalog.nextTable)
   }
 
+  /// The caller has taken the transaction's unit of `pool`.
   private func add(
     _ timestamp: Timestamp, user: String, for claimant: Claimant, _ isolation: Isolation, isReadOnly: Bool,
     firstNewTable: TableID
@@ -127,7 +132,6 @@ package final class TransactionCoordinator {
     transaction.linkEpoch = lane.catalog.linkEpoch
     transaction.lockSpillThreshold = settings.lockSpillCount
     active[TransactionKey(id)] = transaction
-    pool.add(1, for: claimant)
     lane.hooks.startTransactionTimer()
     return transaction
   }
