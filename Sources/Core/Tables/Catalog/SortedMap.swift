@@ -8,9 +8,9 @@
 /// Invariants:
 /// - All leaves have the same depth, and only the root can be empty.
 /// - In a branch, the keys of child `i` are at most `keys[i]`, and those of child `i + 1` are greater.
-@usableFromInline package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable {
+@usableFromInline package struct SortedMap<Key: Comparable & Sendable, Value> {
   /// A leaf has a value for each key. A branch has no values, and one more child than keys.
-  @usableFromInline struct TreeNode: Sendable {
+  @usableFromInline struct TreeNode {
     @usableFromInline var keys: [Key] = []
     @usableFromInline var values: [Value] = []
     @usableFromInline var children: [TreeNode] = []
@@ -79,6 +79,9 @@
     while root.children.count == 1 { root = root.children[0] }
   }
 }
+
+extension SortedMap: Sendable where Value: Sendable {}
+extension SortedMap.TreeNode: Sendable where Value: Sendable {}
 
 extension SortedMap.TreeNode {
   @inlinable static var keysMax: Int { 64 }

@@ -11,8 +11,7 @@ final class ChangeTimes {
   private let start: Timestamp
   /// The most recent change. It overrides the table's entry in `others`.
   @exclusivity(unchecked) private var latest: (table: TableID, timestamp: Timestamp)?
-  /// Never iterated.
-  private var others: [TableID: Timestamp] = [:]
+  private var others = SortedMap<TableID, Timestamp>()
 
   init(since start: Timestamp) { self.start = start }
 

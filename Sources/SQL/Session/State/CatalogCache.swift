@@ -4,8 +4,8 @@ import FSTables
 
 /// Holds what a session has derived from objects of the catalog, for as long as the catalog and the directory stay the same.
 struct CatalogCache<Value> {
-  /// Never iterated.
-  private var values: [OID: Value] = [:]
+  /// It usually has a few entries, and searching those costs less than hashing a key.
+  private var values = SortedMap<OID, Value>()
   private var catalog: StoredCatalog?
   private var directory: TableDirectory?
 
@@ -17,7 +17,7 @@ struct CatalogCache<Value> {
     let stored = transaction.stored
     let current = transaction.node.directory
     guard catalog !== stored || directory !== current || values.count >= Self.countMax else { return }
-    values.removeAll()
+    if !values.isEmpty { values = SortedMap() }
     catalog = stored
     directory = current
   }

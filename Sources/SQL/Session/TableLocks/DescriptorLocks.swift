@@ -65,7 +65,7 @@ final class DescriptorLocks {
   }
 
   /// Never iterated.
-  private var descriptors: [OID: Descriptor] = [:]
+  private var descriptors = SortedMap<OID, Descriptor>()
   /// Those with a lock that the next request takes.
   private var pending: [Descriptor] = []
   private var table: CatalogTable?
@@ -197,7 +197,7 @@ final class DescriptorLocks {
   private func descriptor(_ oid: OID, in table: CatalogTable, as catalog: StoredCatalog) -> Descriptor {
     if table != self.table {
       self.table = table
-      descriptors = [:]
+      descriptors = SortedMap()
     }
     let known = descriptors[oid]
     let descriptor = known ?? Descriptor(oid, key: table.key(.object(oid)))
@@ -241,6 +241,6 @@ final class DescriptorLocks {
     settlePending(areTaken: true)
     period += 1
     usesSchemaKeys = false
-    if descriptors.count > Self.rememberedMax { descriptors = [:] }
+    if descriptors.count > Self.rememberedMax { descriptors = SortedMap() }
   }
 }
