@@ -22,7 +22,7 @@ struct FuzzTarget: Sendable {
 
 let fuzzTargets: [FuzzTarget] = [
   .row, .batch, .tableDescription, .key, .read, .command, .peerMessage, .linkMessage, .record, .node, .journal, .store,
-  .connection,
+  .compactLeaf, .connection,
   .http1, .http2Client, .peerFrames, .token, .certificate, .router, .grpc, .configuration, .importedFile, .sqlText,
   .postgresProtocol, .postgresHandshake, .plpgsqlBody, .scanProgram, .sqlValue, .replicationCommand, .pgoutput,
 ]

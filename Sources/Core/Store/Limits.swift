@@ -43,6 +43,8 @@ package struct StoreLimits: Sendable {
   package var missSeed: UInt64 = 0
   /// For tests: whether `Store.leavesRead` can be used.
   package var tracesLeaves = false
+  /// For tests: whether leaves become compact however little that saves, so that small trees have such leaves too.
+  package var compactsEagerly = false
 
   package init(framesMax: Int, pagesMax: UInt32) {
     self.framesMax = framesMax
@@ -60,6 +62,8 @@ package struct StoreLimits: Sendable {
 
   /// An entry may fill at most half a page, so that a two-way split always suffices.
   static let entryCountMax = Page.contentCount / 2
+  /// The same bound for a leaf that has the most templates. A value that would exceed it is written to overflow pages.
+  static let leafEntryCountMax = (Page.contentCount - ValueTemplate.perPageMax * ValueTemplate.byteCount) / 2
 }
 
 /// A snapshot of the store's counters. Pages and frames are 16 KiB each.

@@ -8,6 +8,7 @@ import FSPrimitives
 /// store.
 ///
 /// - Pages/: the layout of a page, and searching and editing within it.
+/// - CompactLeaves/: a second format for leaves of small records, and the choice between the two.
 /// - Tree/: lookups, cursors, insertions, deletions and cuts.
 /// - Writes/: the two passes of a write, sorted batches, range deletions and bulk loads.
 /// - Shards/: the directory, pinned trees and their differences, and discarded trees.
@@ -83,7 +84,7 @@ import FSPrimitives
 /// - A shard must be empty before it is dropped.
 /// - The caller must supply the row count of a range that it deletes or moves.
 /// - Rows can be appended only at the end of a tree.
-/// - Keys are stored in full. The shared prefix only speeds up the search.
+/// - Except in compact leaves, keys are stored in full, and the shared prefix only speeds up the search.
 /// - Versioning and encryption are implemented elsewhere.
 /// - Pages are validated one at a time as they are loaded. Valid pages that are linked incorrectly under correct
 ///   checksums (such as a child with two parents) are detected by `verifyStore` and may trap here.
@@ -115,6 +116,7 @@ package final class Store {
   /// The key of the cached walk. See Tree+Walk.swift.
   let walkedKey: UnsafeMutableRawPointer
   let hints: SlotHints
+  package let compactLeaves: CompactLeaves
   let scratchPage: UnsafeMutableRawPointer
   let separators: UnsafeMutableRawPointer
   let overflowScratch: UnsafeMutableRawPointer
@@ -175,6 +177,7 @@ package final class Store {
     path.initialize(repeating: PathStep(page: Page(scratchPage)), count: Int(Tree.heightMax))
     walkedKey = .allocate(byteCount: LastWalk.keyCountMax, alignment: 16)
     hints = SlotHints()
+    compactLeaves = CompactLeaves(areInUse: newest.hasCompactLeaves, isEager: limits.compactsEagerly)
     separators = .allocate(byteCount: 2 * StoreLimits.keyCountMax, alignment: 16)
     overflowScratch = .allocate(byteCount: OverflowList.byteCountMax, alignment: 16)
     retainedScratch = .allocate(byteCount: StoreLimits.entryCountMax, alignment: 16)

@@ -5,9 +5,10 @@ import Testing
 
 @Suite struct DamageTests {
   /// Builds a file with two checkpoints of a small two-level tree that has an overflow value.
-  private func smallFile() throws -> (harness: Harness, old: [Row], new: [Row]) {
-    let harness = try Harness()
+  private func smallFile(hasCompactLeaves: Bool = false) throws -> (harness: Harness, old: [Row], new: [Row]) {
+    let harness = try Harness(compacts: hasCompactLeaves)
     try harness.create()
+    for i in 0..<(hasCompactLeaves ? 500 : 0) { try harness.put(entry(i).key, entry(i).value) }
     for i in 0..<150 { try harness.put(numbered(i), filled(100, i)) }
     try harness.put(numbered(9), filled(17_000, 9))
     try harness.checkpoint()
@@ -15,6 +16,7 @@ import Testing
     try harness.put(numbered(3), filled(50, 1))
     try harness.setMetadata(bytes("applied 7"))
     try harness.checkpoint()
+    #expect((harness.verify().compactLeaves > 0) == hasCompactLeaves)
     return (harness, old, try harness.rows())
   }
 
@@ -47,8 +49,8 @@ import Testing
     return reads
   }
 
-  @Test func anyFlippedByteOfAPageIsDamageWithItsOffset() throws {
-    let harness = try smallFile().harness
+  @Test(arguments: [false, true]) func anyFlippedByteOfAPageIsDamageWithItsOffset(hasCompactLeaves: Bool) throws {
+    let harness = try smallFile(hasCompactLeaves: hasCompactLeaves).harness
     let reads = try allReads(harness)
     // Two bitmaps, the directory, an inner page, leaves, two overflow pages.
     #expect(reads.count >= 8)
@@ -94,8 +96,8 @@ import Testing
     }
   }
 
-  @Test func aFlippedByteAnywhereNeverGivesAWrongRow() throws {
-    let (harness, old, new) = try smallFile()
+  @Test(arguments: [false, true]) func aFlippedByteAnywhereNeverGivesAWrongRow(hasCompactLeaves: Bool) throws {
+    let (harness, old, new) = try smallFile(hasCompactLeaves: hasCompactLeaves)
     for offset in stride(from: 3, to: harness.disk.current.count, by: 997) {
       var disk = harness.disk
       disk.flip(offset, mask: 0x10)
@@ -171,7 +173,7 @@ import Testing
     #expect(rejection(other, disk) == .identity(field: "data directory", found: "2222", expected: "1"))
     #expect(rejection(testIdentity, VirtualDisk([UInt8](repeating: 0, count: 40_000))) == .foreign)
     guard case .truncated = rejection(testIdentity, disk, bytes: 3 * pageBytes) else { throw TestFailure() }
-    #expect(rejection(testIdentity, try newerVersion(disk)) == .version(found: 3, supported: 2))
+    #expect(rejection(testIdentity, try newerVersion(disk)) == .version(found: 4, supported: 3))
   }
 
   /// The in-memory bitmaps must never be sized beyond the file.
@@ -201,7 +203,7 @@ import Testing
   /// Returns the same file with a future format version in its second superblock.
   private func newerVersion(_ disk: VirtualDisk) throws -> VirtualDisk {
     var bytes = disk.page(PageID(1))
-    bytes[8] = 3
+    bytes[8] = 4
     for i in 12..<16 { bytes[i] = 0 }
     let checksum = crc32c(bytes)
     for i in 0..<4 { bytes[12 + i] = UInt8(truncatingIfNeeded: checksum >> UInt32(8 * i)) }

@@ -15,6 +15,16 @@ import Testing
     try world.emptyAndReclaim()
     for kind in world.happened { #expect(kind.value > 0, "\(kind.key) never happened") }
   }
+
+  /// Odd seeds compact eagerly, which puts large records into compact leaves too.
+  @Test(arguments: [UInt64(1), 2, 3, 4])
+  func randomOperationsOnCompactLeavesMatchTheModel(seed: UInt64) throws {
+    var world = try World(seed: seed, compacts: true)
+    for _ in 0..<scaled(6_000, long: 150_000) { try world.step() }
+    try world.compareAll()
+    try world.emptyAndReclaim()
+    #expect(world.happened["compact leaf", default: 0] > 0)
+  }
 }
 
 /// The shard for the rows at or after `World.boundary`.
@@ -40,15 +50,22 @@ private struct World {
   /// Incremented for each retained value, like a version number.
   var retainedCount: UInt64 = 0
 
-  init(seed: UInt64) throws {
+  /// Whether most rows are small, and leaves may be compact.
+  let compacts: Bool
+
+  init(seed: UInt64, compacts: Bool = false) throws {
+    self.compacts = compacts
     random = SeededRandom(seed: seed)
     var limits = defaultLimits()
     limits.missChance = 30
     limits.missSeed = seed
-    harness = try Harness(limits: limits)
+    limits.compactsEagerly = compacts && seed % 2 == 1
+    harness = try Harness(limits: limits, compacts: compacts)
     try harness.create()
     try harness.create(upper)
+    for _ in 0..<(compacts ? 3_000 : 0) { try put() }
     try harness.checkpoint()
+    durable = now
   }
 
   mutating func step() throws {
@@ -72,12 +89,21 @@ private struct World {
 
   private mutating func key() -> [UInt8] {
     let n = Int(random.below(spread))
+    if compacts, n % 50 > 1 { return smallKey(n) }
     switch n % 5 {
     case 0: return withUnsafeBytes(of: UInt32(n).bigEndian) { Array($0) } + [0, 0]
     case 1: return withUnsafeBytes(of: UInt32(n).bigEndian) { Array($0) }
     case 2: return numbered(n) + filled(n % 700, 1)
     default: return numbered(n)
     }
+  }
+
+  /// Groups of keys have long prefixes, so that a leaf's prefix often shortens. Keys tie in their heads and differ in trailing zeros.
+  private func smallKey(_ n: Int) -> [UInt8] {
+    let group = n / 700
+    let number = withUnsafeBytes(of: UInt16(n / 4).bigEndian) { Array($0) }
+    let zeros = [UInt8](repeating: 0, count: n % 97 == 0 ? 55 + n % 12 : 1 + n % 4 * 3)
+    return [0x20 + UInt8(group / 3), UInt8(group)] + filled(group * 7 % 40, group) + number + zeros
   }
 
   /// Returns the shard that holds a key.
@@ -88,6 +114,10 @@ private struct World {
 
   private mutating func value() -> [UInt8] {
     let n = Int(random.below(1_000_000))
+    if compacts, !random.chance(1, outOf: 60) {
+      let version = random.chance(1, outOf: 10) ? n % 40 : 0
+      return Array((filled(24, version) + filled(40, n)).prefix(random.chance(1, outOf: 8) ? n % 65 : 26))
+    }
     if random.chance(1, outOf: 300) {
       happened["long value", default: 0] += 1
       return filled(4_000 + n % 60_000, n)
@@ -240,6 +270,10 @@ private struct World {
       isOn = try harness.retry { () throws(PageMissing) in try forward ? cursor.next() : cursor.previous() }
     }
     #expect(found == expected)
+    guard compacts else { return }
+    let end = min(now.rows.count, place + Int(random.below(400)))
+    let inRuns = try harness.rowsInRuns(key, end < now.rows.count ? now.rows[end].key : [0xFF], forward: forward)
+    #expect(inRuns == (forward ? Array(now.rows[place..<end]) : now.rows[place..<end].reversed()))
   }
 
   private func seek(_ cursor: Cursor, _ key: [UInt8], forward: Bool) throws -> Bool {
@@ -274,6 +308,7 @@ private struct World {
     durable = frozen
     let report = harness.verify()
     #expect(report.findings == [])
+    if report.compactLeaves > 0 { happened["compact leaf", default: 0] += 1 }
     #expect(report.shards.reduce(0) { $0 + $1.rows } == UInt64(durable.rows.count))
     #expect(report.shards.reduce(0) { $0 + $1.bytes } == UInt64(durable.bytes))
     harness.store.checkInvariants()

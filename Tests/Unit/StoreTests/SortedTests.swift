@@ -66,6 +66,36 @@ import Testing
     #expect(harness.verify().shards.first?.rows == 60)
   }
 
+  /// The series is followed by nothing, by another table's rows, or by records of another kind.
+  @Test(arguments: [[], [0x20, 0, 0, 0, 101], [0x28]] as [[UInt8]], [64, 1_000])
+  func aSeriesFillsCompactLeaves(following: [UInt8], batchRows: Int) throws {
+    let harness = try Harness(compacts: true)
+    try harness.create()
+    var model = Model()
+    let later = following.isEmpty ? [] : (0..<20).map { Row(key: following + [$0], value: filled(100, 1)) }
+    try change(harness, &model, inserting: later)
+    for start in stride(from: 0, to: 16_000, by: batchRows) {
+      try change(harness, &model, inserting: (start..<start + batchRows).map { entry($0) })
+    }
+    // A compact leaf is filled with 1,000 entries of 14 bytes, where a plain one would hold 378.
+    #expect(harness.dirtyLeaves.count <= 20)
+    try check(harness, model)
+  }
+
+  @Test func aBatchThatShortensPrefixesStaysWithinItsReservation() throws {
+    let harness = try Harness(compacts: true)
+    try harness.create()
+    var model = Model()
+    let prefix = [UInt8](repeating: 5, count: 30)
+    let value = filled(14, 0)
+    let keys: [[UInt8]] = (0..<1_450).map { prefix + [UInt8($0 / 256), UInt8($0 % 256)] }
+    try change(harness, &model, inserting: keys.map { Row(key: $0, value: value) })
+    let before: [[UInt8]] = (1..<30).map { prefix[..<$0] + [4] }
+    let after: [[UInt8]] = (1..<30).reversed().map { prefix[..<$0] + [6] }
+    try change(harness, &model, inserting: (before + after).map { Row(key: $0, value: value) })
+    try check(harness, model)
+  }
+
   @Test(arguments: 1...6 as ClosedRange<UInt64>) func randomBatchesMatchTheModel(seed: UInt64) throws {
     var random = SeededRandom(seed: seed)
     let harness = try Harness()

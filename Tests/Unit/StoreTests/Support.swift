@@ -116,11 +116,17 @@ final class Harness {
   /// If set, attempts to grow the file fail.
   var isDiskFull = false
   let limits: StoreLimits
+  /// Whether every leaf may become compact.
+  private let compacts: Bool
 
-  init(_ disk: VirtualDisk = .formatted(), limits: StoreLimits = defaultLimits()) throws(StoreError) {
+  init(_ disk: VirtualDisk = .formatted(), limits: StoreLimits = defaultLimits(), compacts: Bool = false)
+    throws(StoreError)
+  {
     self.disk = disk
     self.limits = limits
+    self.compacts = compacts
     store = try Harness.open(disk, limits: limits)
+    if compacts { store.compactLeaves.isWanted = { _, _ in true } }
   }
 
   static func open(_ disk: VirtualDisk, limits: StoreLimits) throws(StoreError) -> Store {
@@ -137,7 +143,10 @@ final class Harness {
     return try result.get()
   }
 
-  func reopen() throws(StoreError) { store = try Harness.open(disk, limits: limits) }
+  func reopen() throws(StoreError) {
+    store = try Harness.open(disk, limits: limits)
+    if compacts { store.compactLeaves.isWanted = { _, _ in true } }
+  }
 
   func load(_ missing: PageMissing) throws(PageDamage) {
     loads += 1
@@ -292,6 +301,30 @@ extension Harness {
     return rows
   }
 
+  /// Returns the rows between two keys in the order of the scan, read in runs.
+  func rowsInRuns(_ from: [UInt8], _ to: [UInt8], forward: Bool, in shard: ShardID = shard) throws(PageDamage) -> [Row]
+  {
+    try retry { () throws(PageMissing) -> [Row] in
+      let cursor = try store.cursor(shard)
+      var rows: [Row] = []
+      var isOn = try withBytes(forward ? from : to) { key throws(PageMissing) in
+        try forward ? cursor.seek(atOrAfter: key) : cursor.seek(before: key)
+      }
+      while isOn {
+        let run = try withBytes(forward ? to : from) { key throws(PageMissing) in
+          try cursor.run(forward: forward, bound: key)
+        }
+        for index in 0..<run.count {
+          let value = if let inline = run[index].value { inline } else { try cursor.value(at: index, in: run) }
+          rows.append(Row(key: Array(run[index].key), value: Array(value)))
+        }
+        if run.reachesBound { break }
+        isOn = try cursor.skip(run)
+      }
+      return rows
+    }
+  }
+
   func rowsBackwards(in shard: ShardID = shard) throws(PageDamage) -> [Row] {
     let cursor = try retry { () throws(PageMissing) in try store.cursor(shard) }
     var rows: [Row] = []
@@ -418,6 +451,12 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 /// Returns a key shaped like a table's keys: a common prefix, then a number.
 func numbered(_ n: Int) -> [UInt8] {
   bytes("table/0001/") + withUnsafeBytes(of: UInt64(n).bigEndian) { Array($0) }
+}
+
+/// Returns a row shaped like an index's entry: a key of another kind than `numbered`, and a value that starts with a version.
+func entry(_ n: Int, version: Int = 0) -> Row {
+  let number = withUnsafeBytes(of: UInt32(n).bigEndian) { Array($0) }
+  return Row(key: [0x20, 0, 0, 0, 100] + number + filled(6, n), value: filled(14, version) + number.suffix(2))
 }
 
 /// Returns pseudorandom bytes that depend on the seed and the position.

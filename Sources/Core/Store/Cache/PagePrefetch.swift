@@ -73,7 +73,7 @@ package struct PagePrefetch {
     let position = visitLeaf(of: key)
     guard access != .inserting, let page = leaves[position].page else { return }
     guard access != .seeking else {
-      guard let sibling = leaves[position].sibling, page.count > 0, compareBytes(key, page.key(page.count - 1)) > 0
+      guard let sibling = leaves[position].sibling, page.count > 0, page.find(key).index == page.count
       else { return }
       leaves[position].sibling = nil
       _ = require(sibling, .tree, level: 0)
@@ -83,7 +83,7 @@ package struct PagePrefetch {
     guard isFound else { return }
     if page.isOverflow(index) { addOverflowPages(OverflowList(checked: UnsafeRawBufferPointer(page.stored(index)))) }
     guard access == .deleting, let sibling = leaves[position].sibling else { return }
-    leaves[position].deletedBytes += Page.slotCount + Page.recordCount(page.record(index))
+    leaves[position].deletedBytes += Page.slotCount + page.recordCount(at: index)
     guard page.usedCount - leaves[position].deletedBytes < Store.smallCount else { return }
     leaves[position].sibling = nil
     _ = require(sibling, .tree, level: 0)

@@ -57,7 +57,8 @@ extension Store {
     let tree = directory.pointee
     return Superblock(
       epoch: epoch, identity: identity, pageCount: space.pointee.pageCount, directoryHeight: tree.height,
-      directoryRoot: tree.root, directoryRows: tree.rows, directoryBytes: tree.bytes, bitmaps: space.pointee.bitmaps)
+      directoryRoot: tree.root, directoryRows: tree.rows, directoryBytes: tree.bytes, bitmaps: space.pointee.bitmaps,
+      hasCompactLeaves: compactLeaves.areInUse)
   }
 
   /// Marks the dirty pages frozen and builds the write list.

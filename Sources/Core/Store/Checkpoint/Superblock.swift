@@ -2,7 +2,7 @@
 //
 //     offset  bytes
 //     0       8      magic "FileStor"
-//     8       4      format version, 2
+//     8       4      format version: 2, or 3 once the file has had a compact leaf
 //     12      4      CRC-32C of all 16 KiB, these four bytes taken as zero
 //     16      8      epoch
 //     24      16     cluster id
@@ -46,7 +46,9 @@ package struct StoreIdentity: Hashable, Sendable {
 
 /// A superblock's fields.
 package struct Superblock: Equatable, Sendable {
-  package static let version: UInt32 = 2
+  /// The newest format version. A file keeps `plainVersion` until it needs this one, so that older releases can open it.
+  package static let version: UInt32 = 3
+  static let plainVersion: UInt32 = 2
   static let pointersOffset = 128
 
   package var epoch: Epoch
@@ -58,6 +60,7 @@ package struct Superblock: Equatable, Sendable {
   package var directoryRows: UInt64
   package var directoryBytes: UInt64
   package var bitmaps: [PagePointer]
+  package var hasCompactLeaves = false
 
   /// The page that this superblock is written to.
   package var slot: PageID { PageID(UInt32(epoch.rawValue & 1)) }
@@ -71,7 +74,7 @@ extension Superblock {
   package func encoded() -> [UInt8] {
     var writer = ByteWriter(capacity: Page.byteCount)
     writer.writeBytes(Array("FileStor".utf8))
-    writer.write(Superblock.version)
+    writer.write(hasCompactLeaves ? Superblock.version : Superblock.plainVersion)
     writer.write(UInt32(0))
     writer.write(epoch.rawValue)
     writer.writeBytes(identity.cluster)
@@ -106,9 +109,11 @@ extension Superblock {
     let expected = checksum(bytes)
     guard found == expected else { throw .checksum(found: found, expected: expected) }
     let version = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: 8, as: UInt32.self))
-    guard version == Superblock.version else { throw .version(version) }
+    guard version == Superblock.version || version == Superblock.plainVersion else { throw .version(version) }
     do throws(DecodeError) {
-      return try fields(bytes).checked()
+      var superblock = try fields(bytes).checked()
+      superblock.hasCompactLeaves = version == Superblock.version
+      return superblock
     } catch { throw .field(error.message) }
   }
 

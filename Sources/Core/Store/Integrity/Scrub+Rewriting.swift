@@ -63,7 +63,7 @@ extension Store {
     guard let page = isSoundInMemory(expected) else { return .impossible }
     let tree = try preparedTree(shard)
     // The original key may lead to another page by now, but a key stored in the page cannot.
-    let own = page.count > page.firstKeyed ? Array(page.key(page.firstKeyed)) : key
+    let own = page.count > page.firstKeyed ? page.copyOfKey(page.firstKeyed) : key
     for key in [key, own] where try pinAncestors(tree, key, to: page, expected) {
       try reserve(0, keepsFree: limits.deleteHeadroomPages)
       _ = makeAncestorsDirty(tree, shard, key, downTo: expected.level)

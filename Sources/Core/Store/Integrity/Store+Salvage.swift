@@ -42,7 +42,7 @@ extension Store {
   ) throws(PageMissing) -> SalvagedRange {
     var writer = ByteWriter()
     for index in start.withUnsafeBytes({ leaf.find($0).index })..<leaf.count {
-      let key = leaf.key(index)
+      let key = key(of: leaf, index)
       guard isBefore(key, end) else { break }
       guard writer.count < Self.salvagedBytesMax else { return SalvagedRange(rows: writer.bytes, end: Array(key)) }
       do throws(PageMissing) {

@@ -38,6 +38,8 @@ package struct VerifyReport: Equatable, Sendable {
   package var shards: [Shard] = []
   /// The number of pages reachable from the superblock, including both superblocks.
   package var pages = 2
+  /// The number of compact leaves in the shards' trees.
+  package var compactLeaves = 0
   /// The first 1000 findings.
   package var findings: [VerifyFinding] = []
   package var isSound: Bool { findings.isEmpty }
@@ -184,16 +186,20 @@ extension Walk {
     _ page: Page, _ index: Int, low: [UInt8], high: [UInt8]?, _ source: inout Source,
     _ row: (UnsafeRawBufferPointer, [UInt8]) -> Bool
   ) {
-    let key = Array(page.key(index))
+    if index == 0, page.isCompact {
+      report.compactLeaves += 1
+      if !superblock.hasCompactLeaves { find(.wrong(page.id, "compact leaf in a file of an older version")) }
+    }
+    let key = page.copyOfKey(index)
     checkRange(page, key, low: low, high: high)
     if let lastKey, !lastKey.lexicographicallyPrecedes(key) { find(.wrong(page.id, "keys out of order")) }
     lastKey = key
     rows += 1
-    guard let value = page.isOverflow(index) ? overflow(page, index, &source) : Array(page.stored(index)) else {
+    guard let value = page.isOverflow(index) ? overflow(page, index, &source) : page.copyOfInlineValue(index) else {
       return
     }
     bytes += UInt64(key.count + value.count)
-    if !row(page.key(index), value) { find(.wrong(page.id, "invalid directory record")) }
+    if !key.withUnsafeBytes({ row($0, value) }) { find(.wrong(page.id, "invalid directory record")) }
   }
 
   /// Returns an overflow value, or nil if part of it is damaged.

@@ -4,6 +4,9 @@ import FSPrimitives
 ///
 /// A scan of many rows loops over such runs, so that it finds the page and compares with its bound once for each leaf. The
 /// accessors are inlined into that loop, and therefore repeat the layout of a record from `Page`.
+///
+/// A compact leaf is read in several runs, whose records the cursor expands in its own memory. Such a run is valid only while the
+/// cursor exists, and until the cursor has returned two further runs that have records.
 @usableFromInline package struct LeafRun {
   /// The number of readable bytes that follow every key and every value in a page.
   @inlinable package static var slackBytes: Int { 32 }
@@ -11,21 +14,35 @@ import FSPrimitives
   @usableFromInline package let count: Int
   /// Whether the leaf has a further record, which is beyond the scan's bound.
   package let reachesBound: Bool
+  /// Whether the record after the run is in the same leaf.
+  let stopsInLeaf: Bool
+  let isForward: Bool
   @usableFromInline let page: UnsafeRawPointer
   /// The slot of the first record, and the distance to the next one in bytes.
   @usableFromInline let slots: UnsafeRawPointer
   @usableFromInline let step: Int
 
-  init(_ leaf: Page, first: Int, count: Int, isForward: Bool, reachesBound: Bool) {
+  init(_ leaf: Page, first: Int, count: Int, isForward: Bool, reachesBound: Bool, stopsInLeaf: Bool) {
     assert(Self.slackBytes <= Page.tailCount, "the tail of a page is the slack of its last record")
     self.count = count
     self.reachesBound = reachesBound
+    self.stopsInLeaf = stopsInLeaf
+    self.isForward = isForward
     page = UnsafeRawPointer(leaf.base)
     slots = UnsafeRawPointer(leaf.content) + first * Page.slotCount
     step = isForward ? Page.slotCount : -Page.slotCount
   }
 
-  var isForward: Bool { step > 0 }
+  /// Creates a run of the records that `RunBuffers.expand` has returned.
+  init(expanded start: UnsafeRawPointer, count: Int, isForward: Bool, reachesBound: Bool, stopsInLeaf: Bool) {
+    self.count = count
+    self.reachesBound = reachesBound
+    self.stopsInLeaf = stopsInLeaf
+    self.isForward = isForward
+    page = start
+    slots = start
+    step = Page.slotCount
+  }
 
   @inlinable @inline(__always) func record(_ index: Int) -> UnsafeRawPointer {
     precondition(UInt(bitPattern: index) < UInt(bitPattern: count), "the run has the record")

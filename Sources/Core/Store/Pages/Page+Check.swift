@@ -58,6 +58,7 @@ extension Page {
     guard heap >= Page.headerCount + count * Page.slotCount, heap <= Page.contentEnd else {
       return "slots and records overlap"
     }
+    if isCompact { return compactLeafProblem(pageCount: pageCount) }
     var recordBytes = 0
     for index in 0..<count {
       if let problem = recordProblem(index, pageCount: pageCount) { return problem }
@@ -67,7 +68,7 @@ extension Page {
     return prefixProblem() ?? orderProblem()
   }
 
-  private func recordProblem(_ index: Int, pageCount: UInt32) -> String? {
+  func recordProblem(_ index: Int, pageCount: UInt32) -> String? {
     let place = Int(slot(index) & 0xFFFF)
     guard place >= heap, place + Page.recordHeaderCount <= Page.contentEnd else { return "record is outside the heap" }
     let record = base + place
@@ -101,13 +102,18 @@ extension Page {
   }
 
   private func prefixProblem() -> String? {
-    let skip = prefixCount
-    guard skip <= Page.prefixMax else { return "prefix is too long" }
+    guard prefixCount <= Page.prefixMax else { return "prefix is too long" }
     for index in firstKeyed..<max(firstKeyed, count) {
-      let key = key(index)
-      guard compareWithPrefix(key, skip) == 0 else { return "key does not start with the page prefix" }
-      guard slot(index) & ~0xFFFF == Page.head(key, skip: skip) else { return "slot head does not match its key" }
+      if let problem = prefixProblem(index) { return problem }
     }
+    return nil
+  }
+
+  @inline(__always) func prefixProblem(_ index: Int) -> String? {
+    let skip = prefixCount
+    let key = key(index)
+    guard compareWithPrefix(key, skip) == 0 else { return "key does not start with the page prefix" }
+    guard slot(index) & ~0xFFFF == Page.head(key, skip: skip) else { return "slot head does not match its key" }
     return nil
   }
 

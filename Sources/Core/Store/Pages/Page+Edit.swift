@@ -14,6 +14,7 @@ extension Page {
     let size = Page.recordHeaderCount + key.count + storedCount
     let old = count
     precondition(index <= old && gapCount >= size + Page.slotCount, "an inserted record fits in the gap")
+    assert(!isCompact, "a compact leaf cannot change its prefix in place")
     var head: UInt64 = 0
     if index >= firstKeyed {
       admit(key)
@@ -72,13 +73,14 @@ extension Page {
     let rest = count - 1
     precondition(index <= rest, "the removed record exists")
     let place = Int(slot(index) & 0xFFFF)
-    let size = Page.recordCount(base + place)
+    let size = recordCount(at: index)
     let start = base + Page.headerCount + index * Page.slotCount
     start.copyMemory(from: start + Page.slotCount, byteCount: (rest - index) * Page.slotCount)
     count = rest
     if rest == 0 {
       heap = Page.contentEnd
       garbage = 0
+      leafFormat = 0
     } else if place == heap {
       heap = place + size
     } else {
@@ -95,13 +97,13 @@ extension Page {
     if count <= firstKeyed {
       setPrefix(key, count: min(key.count, Page.prefixMax))
     } else if prefixCount > 0, compareWithPrefix(key, prefixCount) != 0 {
-      let shared = sharedCount(key, UnsafeRawBufferPointer(start: UnsafeRawPointer(prefix), count: prefixCount))
+      let shared = sharedCount(key, prefixBytes)
       setPrefix(key, count: shared)
       rebuildHeads()
     }
   }
 
-  private func setPrefix(_ key: UnsafeRawBufferPointer, count: Int) {
+  func setPrefix(_ key: UnsafeRawBufferPointer, count: Int) {
     prefix.initializeMemory(as: UInt8.self, repeating: 0, count: Page.prefixMax)
     if let start = key.baseAddress { prefix.copyMemory(from: start, byteCount: count) }
     prefixCount = count
@@ -122,11 +124,13 @@ extension Page {
     count = 0
     heap = Page.contentEnd
     garbage = 0
+    leafFormat = 0
     setPrefix(UnsafeRawBufferPointer(start: nil, count: 0), count: 0)
   }
 
   /// Appends a copy of another page's record. The page is not searchable until `finish` is called.
   func append(_ record: UnsafeRawPointer) {
+    assert(!isCompact && !Page.isShort(record), "only plain leaves are rebuilt record by record")
     let size = Page.recordCount(record)
     let place = allocateRecord(size)
     (base + place).copyMemory(from: record, byteCount: size)
@@ -167,8 +171,12 @@ extension Page {
   func compact(scratch: UnsafeMutableRawPointer) {
     let tidy = Page(scratch)
     tidy.begin(as: self)
-    for index in 0..<count { tidy.append(record(index)) }
-    tidy.finish()
+    if isCompact {
+      tidy.setRecords(to: 0..<count, of: self)
+    } else {
+      for index in 0..<count { tidy.append(record(index)) }
+      tidy.finish()
+    }
     take(tidy)
   }
 

@@ -80,6 +80,7 @@ extension Page {
     let head = Page.head(key, skip: skip)
     let index = lowerBound(head, from: low)
     if index >= count || slot(index) & ~0xFFFF != head { return (index, false) }
+    if isCompact { return searchCompactTies(key, head: head, from: index) }
     let record = record(index)
     prefetchRest(of: record)
     let order = compareBytes(Page.key(record), key, from: skip &+ 6)  // the 6 head bytes are equal

@@ -10,7 +10,7 @@
 //     18      2      heap: offset of the lowest record byte; 16352 when there is none
 //     20      2      garbage: bytes in the heap that belong to no record
 //     22      1      prefix count, 0 to 32: the number of leading bytes shared by all keys
-//     23      1      zero
+//     23      1      zero, except in a compact leaf (Page+Compact.swift)
 //     24      4      overflow pages: bytes of payload
 //     28      4      zero in memory: on disk, the key id of an encrypted page
 //     32      32     the prefix, zero-padded
@@ -110,6 +110,7 @@ extension Page {
     nonmutating set { base.storeBytes(of: UInt32(newValue).littleEndian, toByteOffset: 24, as: UInt32.self) }
   }
   @inline(__always) var prefix: UnsafeMutableRawPointer { base + 32 }
+  var prefixBytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: prefix, count: prefixCount) }
   @inline(__always) var content: UnsafeMutableRawPointer { base + Page.headerCount }
 }
 
@@ -134,20 +135,27 @@ extension Page {
   @inline(__always) static func storedCount(_ record: UnsafeRawPointer) -> Int {
     Int(UInt16(littleEndian: record.loadUnaligned(fromByteOffset: 2, as: UInt16.self)) & ~overflowFlag)
   }
-  @inline(__always) static func isOverflow(_ record: UnsafeRawPointer) -> Bool {
-    UInt16(littleEndian: record.loadUnaligned(fromByteOffset: 2, as: UInt16.self)) & overflowFlag != 0
+  /// Returns the top bits of both lengths. The first marks a short record, in which the second has no meaning.
+  @inline(__always) static func flags(_ record: UnsafeRawPointer) -> UInt32 {
+    UInt32(littleEndian: record.loadUnaligned(as: UInt32.self)) & 0x8000_8000
   }
-  /// Returns the size of a record, in bytes.
+  @inline(__always) static func isOverflow(_ record: UnsafeRawPointer) -> Bool { flags(record) == 0x8000_0000 }
+  /// Returns the size of a full record, in bytes.
   @inline(__always) static func recordCount(_ record: UnsafeRawPointer) -> Int {
     recordHeaderCount + keyCount(record) + storedCount(record)
   }
 
-  @inline(__always) func key(_ index: Int) -> UnsafeRawBufferPointer { Page.key(record(index)) }
+  /// Returns the key of a full record. `Store.key(of:_:)` and `copyOfKey` also accept the short records of a compact leaf.
+  @inline(__always) func key(_ index: Int) -> UnsafeRawBufferPointer {
+    assert(!isShort(index), "a short record has no contiguous key")
+    return Page.key(record(index))
+  }
   @inline(__always) static func key(_ record: UnsafeRawPointer) -> UnsafeRawBufferPointer {
     UnsafeRawBufferPointer(start: record + recordHeaderCount, count: keyCount(record))
   }
-  /// Returns the bytes after the key: a value, a child pointer or an overflow list.
+  /// Returns the bytes after the key of a full record: a value, a child pointer or an overflow list.
   @inline(__always) func stored(_ index: Int) -> UnsafeMutableRawBufferPointer {
+    assert(!isShort(index), "a short record has no contiguous value")
     let record = record(index)
     return UnsafeMutableRawBufferPointer(
       start: record + Page.recordHeaderCount + Page.keyCount(record), count: Page.storedCount(record))
@@ -165,6 +173,6 @@ extension Page {
 
   /// Bytes between the last slot and the heap.
   @inline(__always) var gapCount: Int { heap - Page.headerCount - count * Page.slotCount }
-  /// The bytes used by slots and live records.
+  /// The bytes used by slots, live records and templates.
   var usedCount: Int { Page.contentCount - gapCount - garbage }
 }

@@ -56,12 +56,13 @@ extension Page {
     return result
   }
 
-  /// Like `search`, but returns nil unless the key's slot or insertion point is `slot` or next to it.
+  /// Like `search`, but returns nil unless the key's slot or insertion point is `slot` or next to it, in a page with
+  /// only full records.
   @inline(never) private func search(_ key: UnsafeRawBufferPointer, from low: Int, beside slot: Int)
     -> (index: Int, found: Bool)?
   {
     let end = count
-    guard slot >= low, slot <= end else { return nil }
+    guard slot >= low, slot <= end, !isCompact else { return nil }
     let order = slot < end ? compareBytes(self.key(slot), key) : 1
     if order == 0 { return (slot, true) }
     if order < 0 {

@@ -82,20 +82,22 @@ extension Store {
     _ old: Page?, _ new: Page?, at position: inout [UInt8], before end: [UInt8]?,
     _ visit: (UnsafeRawBufferPointer, UnsafeRawBufferPointer?) -> Bool
   ) throws(PageMissing) -> Bool {
-    var (olds, news) = (Records(of: old, from: position, before: end), Records(of: new, from: position, before: end))
+    var olds = Records(of: old, from: position, before: end)
+    var news = Records(of: new, from: position, before: end)
     while true {
       let key: UnsafeRawBufferPointer
       var value: UnsafeRawBufferPointer?
-      if let deleted = olds.first, news.first.map({ compareBytes(deleted.key, $0.key) < 0 }) ?? true {
-        key = deleted.key
+      if let deleted = olds.first, news.first.map({ compareBytes(self.key(of: deleted), self.key(of: $0)) < 0 }) ?? true
+      {
+        key = self.key(of: deleted)
         olds.removeFirst()
       } else if let record = news.first {
         news.removeFirst()
-        if let replaced = olds.first, compareBytes(replaced.key, record.key) == 0 {
+        if let replaced = olds.first, compareBytes(self.key(of: replaced), self.key(of: record)) == 0 {
           olds.removeFirst()
-          if replaced.hasSameValue(as: record) { continue }
+          if haveSameValue(replaced, record) { continue }
         }
-        key = record.key
+        key = self.key(of: record)
         value = try self.value(of: record.page, record.slot)
       } else {
         return true
@@ -103,6 +105,14 @@ extension Store {
       position.setToSuccessor(of: key)
       guard visit(key, value) else { return false }
     }
+  }
+
+  private func key(of record: Records.Record) -> UnsafeRawBufferPointer { key(of: record.page, record.slot) }
+
+  /// Overflow pages never change, so equal lists of them have equal values.
+  private func haveSameValue(_ one: Records.Record, _ other: Records.Record) -> Bool {
+    one.page.isOverflow(one.slot) == other.page.isOverflow(other.slot)
+      && compareBytes(stored(of: one.page, one.slot), stored(of: other.page, other.slot)) == 0
   }
 }
 
@@ -156,15 +166,6 @@ private struct Records {
   struct Record {
     let page: Page
     let slot: Int
-
-    var key: UnsafeRawBufferPointer { page.key(slot) }
-
-    /// Overflow pages never change, so equal lists of them have equal values.
-    func hasSameValue(as other: Record) -> Bool {
-      page.isOverflow(slot) == other.page.isOverflow(other.slot)
-        && compareBytes(
-          UnsafeRawBufferPointer(page.stored(slot)), UnsafeRawBufferPointer(other.page.stored(other.slot))) == 0
-    }
   }
 
   private let page: Page?

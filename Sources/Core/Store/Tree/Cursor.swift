@@ -22,10 +22,15 @@ package final class Cursor {
   private let trial: UnsafeMutablePointer<Step>
   private let state: UnsafeMutablePointer<State>
 
+  /// Allocated at the first compact leaf that needs it.
+  private var buffers: RunBuffers?
+
   /// Stored behind a pointer to avoid an exclusivity check on each step.
   private struct State {
     var changeCount: UInt64
     var isOnRow = false
+    /// The most records in the next run of a compact leaf.
+    var expandedRecords = RunBuffers.firstRecords
   }
 
   init(_ store: Store, _ tree: UnsafeMutablePointer<Tree>) {
@@ -43,6 +48,7 @@ package final class Cursor {
     steps.deallocate()
     trial.deallocate()
     state.deallocate()
+    buffers?.deallocate()
   }
 }
 
@@ -195,8 +201,8 @@ extension Cursor {
 // MARK: A leaf at a time
 
 extension Cursor {
-  /// Returns the records from the current one to the end of its leaf. With a bound, a forward run has only keys before the bound,
-  /// and a backward run only keys at or after it.
+  /// Returns the records from the current one to the end of its leaf, or only some of them if the leaf is compact. With a bound, a
+  /// forward run has only keys before the bound, and a backward run only keys at or after it.
   package func run(forward: Bool, bound: UnsafeRawBufferPointer?) throws(PageMissing) -> LeafRun {
     let leaf = try leaf()
     let slot = steps[0].slot
@@ -206,7 +212,29 @@ extension Cursor {
       let boundary = leaf.find(bound).index
       count = max(0, forward ? boundary - slot : slot + 1 - boundary)
     }
-    return LeafRun(leaf, first: slot, count: count, isForward: forward, reachesBound: count < available)
+    if leaf.isCompact, count > 0 { return run(inCompact: leaf, forward: forward, wanted: count, available: available) }
+    let stops = count < available
+    return LeafRun(leaf, first: slot, count: count, isForward: forward, reachesBound: stops, stopsInLeaf: stops)
+  }
+
+  /// Returns the first of the wanted records that have the same form: full ones in place, or short ones expanded.
+  @inline(never) private func run(inCompact leaf: Page, forward: Bool, wanted: Int, available: Int) -> LeafRun {
+    let slot = steps[0].slot
+    guard leaf.isShort(slot) else {
+      var count = 1
+      while count < wanted, !leaf.isShort(forward ? slot + count : slot - count) { count += 1 }
+      let stops = count < available
+      return LeafRun(
+        leaf, first: slot, count: count, isForward: forward, reachesBound: stops && count == wanted, stopsInLeaf: stops)
+    }
+    let countMax = min(wanted, state.pointee.expandedRecords)
+    state.pointee.expandedRecords = min(RunBuffers.recordsMax, 4 * state.pointee.expandedRecords)
+    var used = buffers ?? RunBuffers()
+    let (start, count) = used.expand(leaf, from: slot, countMax: countMax, isForward: forward)
+    buffers = used
+    let stops = count < available
+    return LeafRun(
+      expanded: start, count: count, isForward: forward, reachesBound: stops && count == wanted, stopsInLeaf: stops)
   }
 
   /// Returns a value of the run that starts at the current row. It is valid for as long as the result of `value` is.
@@ -228,7 +256,7 @@ extension Cursor {
   package func recordsOfLeaf(after run: LeafRun) throws(PageMissing) -> UnsafeRawBufferPointer {
     let none = UnsafeRawBufferPointer(start: nil, count: 0)
     let heap = try leaf().heap
-    guard !run.reachesBound, tree.pointee.height > 1, let parent = store.resident(steps[1].pointer, .tree, level: 1)
+    guard !run.stopsInLeaf, tree.pointee.height > 1, let parent = store.resident(steps[1].pointer, .tree, level: 1)
     else { return none }
     let slot = steps[1].slot + (run.isForward ? 1 : -1)
     guard slot >= 0, slot < parent.count else { return none }
@@ -239,7 +267,7 @@ extension Cursor {
 
   /// Moves past the run that starts at the current row. Returns whether the cursor is on a row.
   package func skip(_ run: LeafRun) throws(PageMissing) -> Bool {
-    guard run.reachesBound else { return try leave(forward: run.isForward) }
+    guard run.stopsInLeaf else { return try leave(forward: run.isForward) }
     steps[0].slot += run.isForward ? run.count : -run.count
     return true
   }
@@ -293,14 +321,34 @@ extension Cursor {
 
 extension Cursor {
   /// Returns the key and the value. Both are valid until the next call that may change or load pages, or that reads
-  /// another overflow value.
+  /// another overflow value, and within the limit of `key`.
   package func row() throws(PageMissing) -> (key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) {
     let (leaf, slot) = (try leaf(), steps[0].slot)
-    return (leaf.key(slot), try store.value(of: leaf, slot))
+    if leaf.hasValueInPlace(slot) { return (leaf.key(slot), UnsafeRawBufferPointer(leaf.stored(slot))) }
+    return (key(of: leaf), try store.value(of: leaf, slot))
   }
 
-  /// Returns the row's key, valid until the next call that may change or load pages.
-  package func key() throws(PageMissing) -> UnsafeRawBufferPointer { try leaf().key(steps[0].slot) }
+  /// Returns the row's key, valid until the next call that may change or load pages. A key or value of a compact leaf is also
+  /// overwritten once `CompactLeaves.assembledCountMax` others have been read from the store.
+  package func key() throws(PageMissing) -> UnsafeRawBufferPointer { key(of: try leaf()) }
+
+  /// Like `key`, for a caller that keeps the key while it reads any number of other rows. The key is valid only while the cursor
+  /// exists, and until the next call of this method.
+  package func lastingKey() throws(PageMissing) -> UnsafeRawBufferPointer {
+    let leaf = try leaf()
+    guard leaf.isShort(steps[0].slot) else { return leaf.key(steps[0].slot) }
+    let used = buffers ?? RunBuffers()
+    buffers = used
+    return leaf.assembleKey(steps[0].slot, in: used.key)
+  }
+
+  @inline(__always) private func key(of leaf: Page) -> UnsafeRawBufferPointer {
+    leaf.isShort(steps[0].slot) ? assembledKey(of: leaf) : leaf.key(steps[0].slot)
+  }
+
+  @inline(never) private func assembledKey(of leaf: Page) -> UnsafeRawBufferPointer {
+    store.key(of: leaf, steps[0].slot)
+  }
 
   /// Returns the row's value, valid until the next call that may change or load pages, or that reads another overflow
   /// value.

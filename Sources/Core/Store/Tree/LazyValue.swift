@@ -14,7 +14,7 @@ package struct LazyValue {
   /// Returns the bytes from an offset on that lie in one page, of which there is at least one.
   package func piece(at offset: Int) throws(PageMissing) -> UnsafeRawBufferPointer {
     precondition(offset >= 0 && offset < count, "the offset lies within the value")
-    let stored = UnsafeRawBufferPointer(leaf.stored(slot))
+    let stored = store.stored(of: leaf, slot)
     guard leaf.isOverflow(slot) else { return UnsafeRawBufferPointer(rebasing: stored[offset...]) }
     let list = OverflowList(checked: stored)
     let (index, start) = offset.quotientAndRemainder(dividingBy: Page.contentCount)

@@ -37,6 +37,7 @@ struct OverflowList {
 extension Page {
   /// Returns the length of a value, whether it is inline or in overflow pages.
   func valueCount(_ index: Int) -> Int {
+    if isShort(index) { return shortValueCount(index) }
     let stored = UnsafeRawBufferPointer(stored(index))
     return isOverflow(index) ? OverflowList(checked: stored).valueCount : stored.count
   }
@@ -46,7 +47,7 @@ extension Store {
   /// Returns whether a value of this size is stored in the leaf.
   static func isInline(keyCount: Int, valueCount: Int) -> Bool {
     valueCount <= StoreLimits.inlineValueCountMax
-      && Page.entryCount(keyCount: keyCount, storedCount: valueCount) <= StoreLimits.entryCountMax
+      && Page.entryCount(keyCount: keyCount, storedCount: valueCount) <= StoreLimits.leafEntryCountMax
   }
 
   /// Writes the value to new pages and returns the list to store in the record, valid until the next call. Overflow
@@ -70,13 +71,25 @@ extension Store {
     for index in 0..<list.pageCount { free(list.pointer(index)) }
   }
 
-  /// Returns a record's value, either in place or assembled in the scratch buffer.
-  @inline(__always) func value(of page: Page, _ index: Int) throws(PageMissing) -> UnsafeRawBufferPointer {
-    if !page.isOverflow(index) { return UnsafeRawBufferPointer(page.stored(index)) }
-    return try assemble(OverflowList(checked: UnsafeRawBufferPointer(page.stored(index))))
+  /// Returns the key of a leaf's record, which is valid for as long as the result of `Cursor.key` is.
+  @inline(__always) func key(of leaf: Page, _ index: Int) -> UnsafeRawBufferPointer {
+    leaf.isShort(index) ? compactLeaves.key(ofShort: index, in: leaf) : leaf.key(index)
   }
 
-  @inline(never) private func assemble(_ list: OverflowList) throws(PageMissing) -> UnsafeRawBufferPointer {
+  /// Returns the value or the overflow list of a leaf's record, which is valid for as long as the result of `Cursor.key` is.
+  @inline(__always) func stored(of leaf: Page, _ index: Int) -> UnsafeRawBufferPointer {
+    leaf.isShort(index) ? compactLeaves.value(ofShort: index, in: leaf) : UnsafeRawBufferPointer(leaf.stored(index))
+  }
+
+  /// Returns a record's value, either in place or assembled in a buffer.
+  @inline(__always) func value(of page: Page, _ index: Int) throws(PageMissing) -> UnsafeRawBufferPointer {
+    if page.hasValueInPlace(index) { return UnsafeRawBufferPointer(page.stored(index)) }
+    return try assembleValue(of: page, index)
+  }
+
+  @inline(never) private func assembleValue(of leaf: Page, _ index: Int) throws(PageMissing) -> UnsafeRawBufferPointer {
+    if leaf.isShort(index) { return compactLeaves.value(ofShort: index, in: leaf) }
+    let list = OverflowList(checked: UnsafeRawBufferPointer(leaf.stored(index)))
     // Copy nothing until all pages are in memory.
     try requireAll(list)
     reserveValueScratch(list.valueCount)

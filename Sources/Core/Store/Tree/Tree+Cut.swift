@@ -36,6 +36,12 @@ extension Store {
   private func move(from page: Page, at index: Int, to other: Page) {
     scratchPage.copyMemory(from: page.base, byteCount: Page.byteCount)
     let all = Page(scratchPage)
+    if all.isCompact {
+      precondition(other.count == 0, "a leaf's records move to a new leaf")
+      page.setRecords(to: 0..<index, of: all)
+      other.setRecords(to: index..<all.count, of: all)
+      return
+    }
     page.clear()
     for i in 0..<index { page.append(all.record(i)) }
     page.finish()
@@ -109,6 +115,11 @@ extension Store {
   private func merge(_ left: Page, _ separator: UnsafeRawBufferPointer, _ right: Page) -> Bool {
     let total = left.usedCount + right.usedCount + (left.level > 0 ? separator.count : 0)
     guard total <= Page.contentCount else { return false }
+    if left.isCompact || right.isCompact {
+      guard compactLeaves.merge(left, right, into: left, bytesMax: Page.contentCount) else { return false }
+      free(dirtyPointer(right))
+      return true
+    }
     left.compact(scratch: scratchPage)
     for index in 0..<right.count {
       if index == 0, left.level > 0 {

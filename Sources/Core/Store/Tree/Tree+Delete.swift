@@ -59,7 +59,7 @@ extension Store {
   /// Like `removeRecord`, but keeps the overflow pages, which another record now references.
   func takeOutRecord(_ tree: UnsafeMutablePointer<Tree>, _ leaf: Page, _ index: Int) {
     tree.pointee.rows -= 1
-    tree.pointee.bytes -= UInt64(leaf.key(index).count + leaf.valueCount(index))
+    tree.pointee.bytes -= UInt64(leaf.keyCount(at: index) + leaf.valueCount(index))
     leaf.remove(at: index)
   }
 
@@ -158,13 +158,19 @@ extension Store {
     guard let neighbour = resident(other, .tree, level: UInt8(level)) else { return false }
     let separator = parent.key(right)
     let total = page.usedCount + neighbour.usedCount + (level > 0 ? separator.count : 0)
-    guard total <= (page.count <= 1 ? Page.contentCount : Store.mergedCountMax) else { return false }
-    scratchPage.copyMemory(from: page.base, byteCount: Page.byteCount)
-    let copy = Page(scratchPage)
-    page.clear()
-    append(left == slot ? copy : neighbour, to: page, firstKey: nil)
-    append(left == slot ? neighbour : copy, to: page, firstKey: level > 0 ? separator : nil)
-    page.finish()
+    let totalMax = page.count <= 1 ? Page.contentCount : Store.mergedCountMax
+    guard total <= totalMax else { return false }
+    if page.isCompact || neighbour.isCompact {
+      let (first, second) = left == slot ? (page, neighbour) : (neighbour, page)
+      guard compactLeaves.merge(first, second, into: page, bytesMax: totalMax) else { return false }
+    } else {
+      scratchPage.copyMemory(from: page.base, byteCount: Page.byteCount)
+      let copy = Page(scratchPage)
+      page.clear()
+      append(left == slot ? copy : neighbour, to: page, firstKey: nil)
+      append(left == slot ? neighbour : copy, to: page, firstKey: level > 0 ? separator : nil)
+      page.finish()
+    }
     parent.setChild(left, dirtyPointer(page))
     parent.remove(at: right)
     path[level + 1].slot = left

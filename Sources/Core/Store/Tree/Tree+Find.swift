@@ -11,7 +11,7 @@ package enum BoundedValue {
 
 extension Store {
   /// Returns the value of `key`, or nil. The bytes are valid until the next call that may change or load pages, or that
-  /// reads another overflow value.
+  /// reads another overflow value, and within the limit of `Cursor.key`.
   package func get(
     _ shard: ShardID, _ key: UnsafeRawBufferPointer
   ) throws(PageMissing) -> UnsafeRawBufferPointer? {
@@ -30,8 +30,7 @@ extension Store {
     let leaf = try findLeaf(state.pointee.tree, key)
     let (index, found) = leaf.find(key)
     guard found else { return nil }
-    let stored = UnsafeRawBufferPointer(leaf.stored(index))
-    let length = leaf.isOverflow(index) ? OverflowList(checked: stored).valueCount : stored.count
+    let length = leaf.hasValueInPlace(index) ? leaf.stored(index).count : leaf.valueCount(index)
     return length > bytesMax ? .tooLong(bytes: length) : .value(try value(of: leaf, index))
   }
 
@@ -76,7 +75,7 @@ extension Store {
       page = try access(page.child(Int(place)), .tree, level: page.level - 1)
     }
     let count = page.find(end).index
-    return count > 0 && tree.rows > 1 ? Array(page.key(Int(share * Double(count)))) : nil
+    return count > 0 && tree.rows > 1 ? page.copyOfKey(Int(share * Double(count))) : nil
   }
 
   /// Estimates the bytes of the keys and values in `from..<to`, where `from` is less than `to`. It reads the paths to
@@ -112,9 +111,6 @@ extension Store {
 extension Page {
   /// Returns the bytes of the keys and values of some records of a leaf, including those in overflow pages.
   fileprivate func bytes(_ records: Range<Int>) -> Int {
-    records.reduce(0) { sum, index in
-      let stored = UnsafeRawBufferPointer(stored(index))
-      return sum + key(index).count + (isOverflow(index) ? OverflowList(checked: stored).valueCount : stored.count)
-    }
+    records.reduce(0) { sum, index in sum + keyCount(at: index) + valueCount(index) }
   }
 }

@@ -51,7 +51,7 @@ extension Store {
   func replaceInPlace(
     _ tree: UnsafeMutablePointer<Tree>, _ leaf: Page, _ index: Int, _ value: UnsafeRawBufferPointer
   ) -> Bool {
-    guard !leaf.isOverflow(index) else { return false }
+    guard leaf.hasValueInPlace(index) else { return false }
     let extra = value.count - leaf.stored(index).count
     if extra != 0 {
       let keyCount = leaf.key(index).count
@@ -135,15 +135,48 @@ extension Store {
     _ stored: UnsafeRawBufferPointer, isOverflow: Bool, split rule: SplitRule = .automatic
   ) -> Bool {
     let page = path[level].page
+    if page.isCompact {
+      return placeInCompactLeaf(tree, index, RecordBytes(key: key, stored: stored, isOverflow: isOverflow), rule)
+    }
     let size = Page.entryCount(keyCount: key.count, storedCount: stored.count)
     if page.gapCount < size, page.gapCount + page.garbage >= size { page.compact(scratch: scratchPage) }
     guard page.gapCount >= size else {
-      split(tree, level: level, index, NewRecord(key: key, stored: stored, isOverflow: isOverflow), rule)
-      return true
+      return placeInFullPage(
+        tree, level: level, index, RecordBytes(key: key, stored: stored, isOverflow: isOverflow), rule)
     }
     let target = page.insert(at: index, key: key, storedCount: stored.count, isOverflow: isOverflow)
     if let source = stored.baseAddress { target.copyMemory(from: source, byteCount: stored.count) }
     return false
+  }
+
+  @inline(never) private func placeInCompactLeaf(
+    _ tree: UnsafeMutablePointer<Tree>, _ index: Int, _ new: RecordBytes, _ rule: SplitRule
+  ) -> Bool {
+    complete(compactLeaves.insert(new, at: index, inCompact: path[0].page, split: rule), in: tree)
+  }
+
+  @inline(never) private func placeInFullPage(
+    _ tree: UnsafeMutablePointer<Tree>, level: Int, _ index: Int, _ new: RecordBytes, _ rule: SplitRule
+  ) -> Bool {
+    // Sealing changes the directory's values in place.
+    if level == 0, tree != directory, let insertion = compactLeaves.insert(new, at: index, inFull: path[0].page) {
+      return complete(insertion, in: tree)
+    }
+    split(tree, level: level, index, new, rule)
+    return true
+  }
+
+  /// Splits the leaf of `path` if its records have been divided, and returns whether they have.
+  private func complete(_ insertion: CompactLeaves.Insertion, in tree: UnsafeMutablePointer<Tree>) -> Bool {
+    guard case .divided(let leftContent, let key, let rightContent) = insertion else { return false }
+    let separator = copyToSeparatorBuffer(key, level: 0)
+    let left = path[0].page
+    let right = newPage(.tree, level: 0, isCleared: false)
+    left.setContent(to: leftContent)
+    right.setContent(to: rightContent)
+    right.clearGap()
+    addToParent(tree, level: 1, left: left, separator, right: right)
+    return true
   }
 }
 
@@ -159,19 +192,11 @@ enum SplitRule {
   case afterNewRecord
 }
 
-/// A record to be inserted.
-private struct NewRecord {
-  let key: UnsafeRawBufferPointer
-  let stored: UnsafeRawBufferPointer
-  let isOverflow: Bool
-  var entryCount: Int { Page.entryCount(keyCount: key.count, storedCount: stored.count) }
-}
-
 /// The records of a page and one new record, viewed as a single sequence.
 private struct RecordSequence {
   let source: Page
   let index: Int
-  let new: NewRecord
+  let new: RecordBytes
   var count: Int { source.count + 1 }
 
   func record(_ position: Int) -> UnsafeMutableRawPointer? {
@@ -180,7 +205,7 @@ private struct RecordSequence {
   }
   func key(_ position: Int) -> UnsafeRawBufferPointer { record(position).map { Page.key($0) } ?? new.key }
   func entryCount(_ position: Int) -> Int {
-    record(position).map { Page.slotCount + Page.recordCount($0) } ?? new.entryCount
+    record(position).map { Page.slotCount + Page.recordCount($0) } ?? new.entryCount(as: nil)
   }
 
   func append(_ position: Int, to page: Page, withoutKey: Bool = false) {
@@ -203,7 +228,7 @@ private struct RecordSequence {
       return (0...index).reduce(0) { $0 + entryCount($1) } <= Page.contentCount ? index + 1 : index
     case .balanced: break
     }
-    let total = source.usedCount + new.entryCount
+    let total = source.usedCount + new.entryCount(as: nil)
     var left = entryCount(0)
     var position = 1
     while position < count - 1 {
@@ -218,8 +243,9 @@ private struct RecordSequence {
 
 extension Store {
   /// Splits the page of `path` at `level`, inserts the new record into one half and adds the new page to the parent.
-  private func split(_ tree: UnsafeMutablePointer<Tree>, level: Int, _ index: Int, _ new: NewRecord, _ rule: SplitRule)
-  {
+  private func split(
+    _ tree: UnsafeMutablePointer<Tree>, level: Int, _ index: Int, _ new: RecordBytes, _ rule: SplitRule
+  ) {
     let left = path[level].page
     left.prefetchRecords()
     let right = newPage(.tree, level: UInt8(level), isCleared: false)

@@ -54,7 +54,7 @@ extension Store {
   ) -> (leaf: Page, index: Int, old: RetainedRecord) {
     let (leaf, index, found) = locate(tree, key)
     precondition(found, "the retained row exists")
-    let stored = leaf.stored(index)
+    let stored = stored(of: leaf, index)
     if let start = stored.baseAddress { retainedScratch.copyMemory(from: start, byteCount: stored.count) }
     let old = RetainedRecord(
       storedCount: stored.count, valueCount: leaf.valueCount(index), isOverflow: leaf.isOverflow(index))

@@ -64,7 +64,7 @@ extension Store {
       return (Int(tree.pointee.height), try missing { () throws(PageMissing) in try pinEdge(tree, .last) })
     }
     var last: UnsafeRawBufferPointer?
-    if let leaf, leaf.count > 0 { last = leaf.key(leaf.count - 1) }
+    if let leaf, leaf.count > 0 { last = key(of: leaf, leaf.count - 1) }
     let (leaves, valuePages) = try checked { () throws(AppendError) in try count(rows, after: last) }
     let pages = leaves + valuePages + innerPages(above: leaves, height: height)
     try preparing { () throws(PrepareFailure) in
@@ -81,7 +81,7 @@ extension Store {
   }
 
   /// Validates the rows and counts the pages they need if the last leaf is full. That is an upper bound, whatever the
-  /// batch does to the leaf first.
+  /// batch does to the leaf first. A new leaf becomes compact only when it is full, and so has at least the rows counted here.
   private func count(
     _ rows: UnsafeBufferPointer<AppendRow>, after last: UnsafeRawBufferPointer?
   ) throws(AppendError) -> (leaves: Int, valuePages: Int) {
@@ -140,11 +140,22 @@ extension Store {
 
   private func checkAscending(_ leaf: Page, _ key: UnsafeRawBufferPointer) {
     guard leaf.count > 0 else { return }
-    precondition(compareBytes(leaf.key(leaf.count - 1), key) < 0, "appended rows follow all existing rows")
+    precondition(compareBytes(self.key(of: leaf, leaf.count - 1), key) < 0, "appended rows follow all existing rows")
   }
 
   /// Appends rows from `start` to a leaf until it is full. Returns the index of the first row that did not fit.
   private func fill(_ leaf: Page, _ rows: UnsafeBufferPointer<AppendRow>, from start: Int) -> Int {
+    var next = start
+    while true {
+      if !leaf.isCompact { next = fillPlain(leaf, rows, from: next) }
+      guard next < rows.count, rows[next].isInline else { return next }
+      let entry = RecordBytes(key: rows[next].key, stored: rows[next].value, isOverflow: false)
+      guard compactLeaves.append(entry, to: leaf, bytesMax: limits.appendBytesMax) else { return next }
+      next += 1
+    }
+  }
+
+  private func fillPlain(_ leaf: Page, _ rows: UnsafeBufferPointer<AppendRow>, from start: Int) -> Int {
     let most = limits.appendBytesMax
     if leaf.garbage > 0 { leaf.compact(scratch: scratchPage) }
     var used = leaf.usedCount
@@ -174,7 +185,7 @@ extension Store {
   /// Adds a leaf after the last one, which must not be empty. The caller must clear the new leaf's gap.
   private func openLeaf(_ tree: UnsafeMutablePointer<Tree>, for key: UnsafeRawBufferPointer) -> Page {
     let last = path[0].page
-    let shared = sharedCount(last.key(last.count - 1), key)
+    let shared = sharedCount(self.key(of: last, last.count - 1), key)
     let leaf = newPage(.tree, level: 0, isCleared: false)
     addLast(tree, level: 0, leaf, UnsafeRawBufferPointer(rebasing: key[..<(shared + 1)]))
     return leaf

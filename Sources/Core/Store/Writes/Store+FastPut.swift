@@ -15,8 +15,8 @@ package struct LeafPosition {
 }
 
 extension Store {
-  /// Returns the position for a fast-path put of `key`, or nil if the put involves more than the leaf or the existing
-  /// value is in overflow pages. `ahead` is the hint from `prefetchLeaves` and saves the descent.
+  /// Returns the position for a fast-path put of `key`, or nil if the put involves more than the leaf, the leaf is
+  /// compact or the existing value is in overflow pages. `ahead` is the hint from `prefetchLeaves` and saves the descent.
   package func fastPathPosition(
     _ shard: ShardID, _ key: UnsafeRawBufferPointer, ahead: LeafHint
   ) throws(PageMissing) -> LeafPosition? {
@@ -35,7 +35,7 @@ extension Store {
       leaf.tag == Page.tag(kind: .tree, level: 0, id: ahead.page), leaf.birth == epoch
     else { return nil }
     let (index, isFound) = leaf.find(key)
-    guard isFound ? !leaf.isOverflow(index) : index > 0 && index < leaf.count else { return nil }
+    guard !leaf.isCompact, isFound ? !leaf.isOverflow(index) : index > 0 && index < leaf.count else { return nil }
     return LeafPosition(tree: tree, leaf: leaf, index: index, isFound: isFound)
   }
 
@@ -46,7 +46,7 @@ extension Store {
     if !isWalked(tree, key) { try walk(tree, key, pins: false) }
     let (leaf, walk) = (path[0].page, self.state.pointee.walk)
     assert(leaf.birth < epoch || (0..<Int(tree.pointee.height)).allSatisfy { path[$0].page.birth == epoch })
-    guard leaf.birth == epoch, !walk.isFound || !leaf.isOverflow(walk.index) else { return nil }
+    guard leaf.birth == epoch, !leaf.isCompact, !walk.isFound || !leaf.isOverflow(walk.index) else { return nil }
     return LeafPosition(tree: tree, leaf: leaf, index: walk.index, isFound: walk.isFound)
   }
 

@@ -194,7 +194,7 @@ extension Store {
     guard state.pointee.walk.isFound else { return false }
     let entry = entry(page.id)
     entry.pointee.preparedDeletes &+= 1
-    let size = Page.slotCount + Page.recordCount(page.record(state.pointee.walk.index))
+    let size = Page.slotCount + page.recordCount(at: state.pointee.walk.index)
     return page.usedCount - Int(entry.pointee.preparedDeletes) * size < Store.smallCount
   }
 

@@ -74,10 +74,20 @@ extension Store {
         if !entry.isInline { overflowPages += OverflowList.pageCount(entry.valueCount) }
       }
       // The first split may reach the root. The others add fewer inner pages than leaves.
-      let furtherSplits = min(end - next - 1, size / Self.bytesPerSplit)
+      let compactSplits = splitsOfCompactLeaf(tree, entries[next].key(in: bytes), entries[end - 1].key(in: bytes))
+      let furtherSplits = min(end - next - 1, size / Self.bytesPerSplit + compactSplits)
       try reserve(pathPages + 2 * furtherSplits + overflowPages, keepsFree: keepsFree)
       next = end
     }
+  }
+
+  /// Returns the further splits that the leaf of `path` may need for keys from `first` to `last` because it is compact: one after
+  /// the end of a series has been split off, or more if a shorter prefix makes its records grow.
+  private func splitsOfCompactLeaf(
+    _ tree: UnsafeMutablePointer<Tree>, _ first: UnsafeRawBufferPointer, _ last: UnsafeRawBufferPointer
+  ) -> Int {
+    guard tree.pointee.height > 0, case let leaf = path[0].page, leaf.isCompact else { return 0 }
+    return first.starts(with: leaf.prefixBytes) && last.starts(with: leaf.prefixBytes) ? 1 : CompactLeaves.expansionMax
   }
 
   /// Prepares `deleteSorted`.
@@ -163,7 +173,8 @@ extension Store {
     // At the end of a leaf, the automatic rule leaves that leaf full.
     var split = SplitRule.automatic
     if leaf.gapCount + leaf.garbage < entry.entryCount, index < leaf.count {
-      split = fillsHalfLeaf(entries, from: next, in: bytes, below: leaf.key(index)) ? .afterNewRecord : .balanced
+      let following = self.key(of: leaf, index)
+      split = fillsHalfLeaf(entries, from: next, in: bytes, below: following) ? .afterNewRecord : .balanced
     }
     let stored = entry.isInline ? entry.value(in: bytes) : writeOverflow(entry.value(in: bytes))
     return place(tree, level: 0, index, key, stored, isOverflow: !entry.isInline, split: split)

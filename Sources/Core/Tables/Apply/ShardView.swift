@@ -61,6 +61,7 @@ struct TreeCursor: RowCursor {
   @inline(__always) func next() throws(PageMissing) -> Bool { try cursor.next() }
   @inline(__always) func previous() throws(PageMissing) -> Bool { try cursor.previous() }
   @inline(__always) func key() throws(PageMissing) -> UnsafeRawBufferPointer { try cursor.key() }
+  @inline(__always) func lastingKey() throws(PageMissing) -> UnsafeRawBufferPointer { try cursor.lastingKey() }
   @inline(__always) func value() throws(PageMissing) -> UnsafeRawBufferPointer { try cursor.value() }
 
   @inline(__always) func row() throws(PageMissing) -> (key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) {

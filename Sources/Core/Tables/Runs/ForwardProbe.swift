@@ -43,7 +43,7 @@ struct ForwardProbe {
   private mutating func settle(isOnEntry: Bool) throws(PageMissing) {
     position = nil
     guard isOnEntry else { return }
-    let key = try cursor.key()
+    let key = try cursor.lastingKey()
     if key[0] == kind { position = key.rest(1) }
   }
 

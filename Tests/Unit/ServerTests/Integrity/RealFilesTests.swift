@@ -121,7 +121,7 @@ import Testing
     try expectStartupError("not a FileStore page file", image) { data in
       for slot in 0..<2 { try patch(data + pages, slot * Store.pageBytes, Array("SQLite f".utf8)) }
     }
-    try expectStartupError("format version 9; this program reads version 2", image) { data in
+    try expectStartupError("format version 9; this program reads version 3", image) { data in
       var block = Array(image.pages[..<Store.pageBytes])
       block[8] = 9
       block.replaceSubrange(12..<16, with: [0, 0, 0, 0])
