@@ -69,7 +69,7 @@ package enum StoredValue {
   static func etag(_ value: UnsafeRawBufferPointer) -> Timestamp { origin(value) ?? version(value) }
 
   /// Whether the value is long enough for its header.
-  static func hasHeader(_ value: UnsafeRawBufferPointer) -> Bool {
+  package static func hasHeader(_ value: UnsafeRawBufferPointer) -> Bool {
     value.count >= headerBytes && value.count >= rowOffset(value)
   }
 

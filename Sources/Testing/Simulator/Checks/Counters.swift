@@ -23,7 +23,7 @@ package struct SimulationCounters: Sendable {
 enum InterestingState: Int, CaseIterable {
   case crashInCheckpoint, tornWrite, checkpointInEntry, applyWaits, applyContinues, entryInParts, startOnPartOfTheLog
   case leaderDeposed, logTruncated, logReadBack, segmentReused, followerHeldBack
-  case olderSuperblockOpened, pageFileCompacted, reencrypted, cacheResized
+  case olderSuperblockOpened, pageFileCompacted, reencrypted, cacheResized, compactLeafVerified
   case electionTimeoutChanged, longLeaseChecked
   case nodeFailed, cleanStop, duplicate, heldBack, batchStaged
   case replicaRowRead, replicaReadDeclined, replicaTransactionRead, leasedRead
@@ -160,6 +160,7 @@ enum InterestingState: Int, CaseIterable {
     case .readSkew: "G-single at read committed"
     case .writeSkew: "G2-item at repeatable read"
     case .olderSuperblockOpened: "start from the older superblock"
+    case .compactLeafVerified: "compact leaf in a checkpoint"
     case .pageFileCompacted: "page file compacted"
     case .diskLoanRefused: "disk pool empty"
     case .cacheResized: "page cache resized"

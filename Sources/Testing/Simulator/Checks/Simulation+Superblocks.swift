@@ -21,6 +21,7 @@ extension Simulation {
       if let problem = audit.pages.findings.first?.description ?? audit.problems.first {
         return fail("both checkpoints are consistent", "\(machine.id): \(problem)")
       }
+      if audit.pages.compactLeaves > 0 { counters.count(.compactLeafVerified) }
       let identity = JournalIdentity(
         directory: superblock.identity.directory, lane: superblock.identity.lane, boot: .max)
       do throws(JournalError) {

@@ -302,6 +302,7 @@ extension Simulation {
     limits.missChance = traits.missChance
     limits.missSeed = random.next()
     limits.tracesLeaves = true
+    limits.compactsEagerly = options.seed % 5 < 2
     return limits
   }
 
