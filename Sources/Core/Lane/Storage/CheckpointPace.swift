@@ -13,7 +13,7 @@ import FSStore
 ///
 /// The disk also has to sync the log. Pacing gives it a few pages between two log writes instead of all at once, and
 /// leaves at least half of the time free of page writes. Memory pressure speeds a checkpoint up: dirty and frozen pages
-/// together stay below twice `dirtyPagesMax`.
+/// together stay below twice `dirtyPagesMax`. So do new pages: the checkpoint ends before they alone make the next one due.
 struct CheckpointPace: Equatable {
   var begunAt: Instant
   var logBytesAtBegin: UInt64
@@ -33,6 +33,8 @@ struct CheckpointPace: Equatable {
     var logBytes: UInt64
     var dirtyPages: Int
     var dirtyPagesMax: Int
+    /// The dirty pages that are not copies of older ones.
+    var newPages = 0
   }
 
   /// Returns the number of page writes that may have been issued by now.
@@ -40,7 +42,10 @@ struct CheckpointPace: Equatable {
     let byLog = share(facts.logBytes - logBytesAtBegin, of: logBytes)
     let byTime = share((facts.now - begunAt).rawValue, of: time.rawValue)
     let byMemory = pages + facts.dirtyPages - 2 * facts.dirtyPagesMax
-    return max(limits.checkpointPagesAtOnce, byLog, byTime, byMemory, dueAsAwaited(facts.now, limits))
+    // Resolving a load moves its rows to new pages with little log. The old ones are free only after two more checkpoints, so the file
+    // grows by three intervals.
+    let byNewPages = share(UInt64(facts.newPages), of: UInt64(facts.dirtyPagesMax))
+    return max(limits.checkpointPagesAtOnce, byLog, byTime, byMemory, byNewPages, dueAsAwaited(facts.now, limits))
   }
 
   /// Raises the rate to at least `checkpointAwaitedBytesPerSecond` from now on.

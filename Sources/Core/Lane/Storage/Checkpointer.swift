@@ -311,9 +311,10 @@ package final class Checkpointer {
   package func paceCheckpoint() {
     checkpoint.paceAt = .never
     guard var pace = checkpoint.pace else { return }
+    let cache = store.cacheUsage
     let facts = CheckpointPace.Facts(
-      now: lane.now, logBytes: journal.statistics.bytesWritten, dirtyPages: store.statistics.dirtyPages,
-      dirtyPagesMax: store.dirtyPagesMax)
+      now: lane.now, logBytes: journal.statistics.bytesWritten, dirtyPages: cache.dirtyPages,
+      dirtyPagesMax: cache.dirtyPagesMax, newPages: cache.dirtyPages - cache.rewrittenPages)
     if replicaSet.readySet.withSnapshotWork.contains(where: \.snapshotAwaitsCheckpoint) {
       pace.noteAwaited(facts, lane.settings.limits)
       checkpoint.pace = pace

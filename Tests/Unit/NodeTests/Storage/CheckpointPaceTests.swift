@@ -53,6 +53,14 @@ import Testing
       hurried.due(.init(now: pace.begunAt, logBytes: 500, dirtyPages: 0, dirtyPagesMax: 800), limits) == 1_000)
   }
 
+  @Test func thePaceFollowsNewPagesThatNeedNoLog() {
+    func due(newPages: Int) -> Int {
+      pace.due(
+        .init(now: pace.begunAt, logBytes: 500, dirtyPages: newPages, dirtyPagesMax: 800, newPages: newPages), limits)
+    }
+    #expect(due(newPages: 400) == 500 && due(newPages: 800) == 1_000)
+  }
+
   /// The limit is 1,600 dirty or frozen pages.
   @Test func thePaceRisesToKeepMemoryFree() {
     #expect(due(dirty: 600) == 10)
