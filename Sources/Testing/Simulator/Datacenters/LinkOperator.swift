@@ -15,9 +15,15 @@ final class LinkOperator {
   private var isIdle = false
   private(set) var hasPromoted = false
 
+  /// The time in which a healed standby must make progress, and the time in which it must work off its whole backlog.
+  private static let stallTimeMax = Nanoseconds.seconds(60)
+  private static let catchUpTimeMax = Nanoseconds.seconds(300)
+
   init(_ first: Site) { (self.first, workload) = (first, LinkedWorkload(first)) }
 
   private var world: Simulation { first.world }
+  /// Valid once one site follows the other.
+  private var primary: Site { first.record.phase.isStandby ? first.other : first }
 
   func start() {
     workload.start()
@@ -102,12 +108,43 @@ final class LinkOperator {
       isIdle
     }
     workload.isWriting = false
-    var latest: Timestamp?
-    let primary = first.record.phase.isStandby ? first.other : first
-    primary.insist(.takeTimestamps(1)) { latest = $0.snapshot }
+    guard let latest = waitForBacklog() else { return }
     first.wait(for: "the standby has all tables of the primary (\(primary.other.summary))", within: .seconds(60)) {
-      guard let latest, let audited = workload.audited else { return false }
+      guard let audited = workload.audited else { return false }
       return audited.site != primary.world.clusterID && audited.primary > latest && audited.hasSameTables
     }
+  }
+
+  /// Waits until the standby has applied the primary's changes up to the present. Returns that timestamp, or nil if the run has failed.
+  ///
+  /// A standby that `appliesSlowly` stores about 20 rows in a second, so SQL can leave it a backlog of minutes. It must keep advancing.
+  @discardableResult
+  func waitForBacklog() -> Timestamp? {
+    let standby = primary.other
+    var latest: Timestamp?
+    primary.insist(.takeTimestamps(1)) { latest = $0.snapshot }
+    var position = Timestamp.zero
+    var copiedRows: UInt64?
+    var advancedAt = world.now
+    first.wait(for: "the standby has applied its backlog (\(standby.summary))", within: Self.catchUpTimeMax) {
+      for machine in standby.world.machines {
+        guard let activity = machine.node?.linkActivity else { continue }
+        if let applied = activity.position?.timestamp, applied > position {
+          position = applied
+          copiedRows = nil
+          advancedAt = world.now
+        }
+        if let copied = activity.copiedRows, copied > copiedRows ?? 0 {
+          copiedRows = copied
+          advancedAt = world.now
+        }
+      }
+      if world.now - advancedAt > Self.stallTimeMax {
+        world.fail("liveness", "after healing, the standby has stayed at \(position) (\(standby.summary))")
+        return true
+      }
+      return latest.map { position > $0 } ?? false
+    }
+    return world.violation == nil ? latest : nil
   }
 }

@@ -44,6 +44,8 @@ extension Simulation {
     transfers.mayHaveLosses = linkOperator.hasPromoted
     if violation == nil { standby.sql?.waitForClients() }
     if violation == nil { primary.sql?.finish() }
+    // The primary has now also finished its rewrites.
+    if violation == nil, options.sql { linkOperator.waitForBacklog() }
     if violation == nil { standby.sql?.compareWithPrimary() }
     for world in worlds where violation == nil { world.checkAtTheEnd() }
     endLinkedRun()
