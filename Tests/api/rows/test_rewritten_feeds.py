@@ -1,7 +1,12 @@
 """Tests what change feeds, bookmarks and watches show of online rewrites."""
 
+import json
+
 import marks
+import postgres
 import test_partitioned_feeds
+import test_standby
+from client import retrying
 from test_changes import brief
 from test_partitioned_feeds import in_commit_order
 from test_watches import query
@@ -140,3 +145,37 @@ class RewrittenFeeds(test_partitioned_feeds.FeedCase):
             self.assertEqual(self.read(f"bookmark={self.name}")[0], [])
             lines = [line for line in self.of_table(self.read(f"after={start}")[0]) if line.get("schema") != "alter"]
             self.assertEqual([(line.get("schema"), line["description"].get("restored")) for line in lines], [("drop", None), ("create", True)])
+
+
+@marks.full
+class OnAStandby(test_standby.Case):
+    def test_a_cursor_from_before_a_job_is_too_old(self):
+        primary = self.enterContext(postgres.connect(self.east.cluster))
+        primary.execute("create table t (k int primary key, v int); insert into t select k, 0 from generate_series(1, 20) k")
+        primary.execute(f"call {JOBS[0].replace('@', 't')})")
+        self.passes(self.west, *self.link_options(self.east))
+        standby = self.enterContext(postgres.connect(self.west.cluster))
+
+        def read(text):
+            body = self.copy.call("GET", f"/v1/changes?table=t&follow=false&{text}").body
+            *lines, last = map(json.loads, body.splitlines())
+            return [line for line in lines if "op" in line], last["resolved"]
+
+        def update(value):
+            primary.execute(f"update t set v = {value} where k = 1")
+
+            def has_arrived():
+                return standby.execute("select to_regclass('t')").fetchone()[0] and standby.execute("select sum(v) from t").fetchone() == (value,)
+
+            self.west.cluster.wait(has_arrived, "the standby has the update")
+
+        update(1)
+        for value, call in enumerate(JOBS[1:], 1):
+            rows, cursor = retrying(read, "snapshot=true")
+            self.assertEqual(len(rows), 20)
+            update(2 * value)
+            changes, cursor = read(f"after={cursor}")
+            self.assertEqual([line["after"] for line in changes], [{"k": 1, "v": 2 * value}])
+            primary.execute(f"call {call.replace('@', 't')})")
+            update(2 * value + 1)
+            self.fails("cursor-too-old", read, f"after={cursor}")

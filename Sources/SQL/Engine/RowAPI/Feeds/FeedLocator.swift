@@ -82,6 +82,10 @@ struct FeedLocator {
     while let holder = pending.popLast() {
       call.node.charge(work: 16)
       let copy = holder.table.copiedStorage
+      // A standby can apply steps of the copy, writes and the exchange in one transaction, whose changes then cannot be told apart.
+      guard copy == nil || holder.start < timestamp || !call.node.directory.isStandby else {
+        throw Problem.cursorTooOld(because: "table \(table.name) was rewritten, which a standby's feed cannot follow")
+      }
       // A table's own claim is renewed when it is attached to another table, which does not concern its own feed.
       guard holder.start > timestamp, copy != nil || holder.table.oid != oid else {
         members.tables.append(try storedTable(named: holder.table.storage).id)
