@@ -90,6 +90,8 @@ package enum SessionCall: Sendable {
   /// Waits until the transactions whose locks on a key now conflict with a mode have released them. It takes no lock, and delays no
   /// other request.
   case awaitHolders([UInt8], LockMode)
+  /// Fails as the commit would if the transaction has lost the lock on a row that it has not written.
+  case confirmLocks
   /// Raises the schema epoch in all shards of a table, after `lockSchemaKey`.
   case raiseSchemaEpoch(TableID)
   /// Raises the `TableFence` in all shards of a table whose descriptor the transaction has locked against writers.

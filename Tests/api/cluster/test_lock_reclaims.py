@@ -127,6 +127,32 @@ class OpenTransactions(Case):
         self.assertEqual(self.value("select v from t where id = 1"), 3)
 
     @marks.full
+    def test_a_lock_that_is_lost_during_a_rewrite_causes_no_duplicate(self):
+        # An upsert evaluates the predicate after it has locked the row's key, and before it locks the key of the copy.
+        self.sql.execute("""
+            create sequence reached;
+            create function delays(v integer) returns boolean immutable language plpgsql as $$
+            begin
+              if v = -1 then perform nextval('reached'); perform pg_sleep(2); end if;
+              return false;
+            end $$;
+            create index on t (v) where delays(v)""")
+        self.sql.execute("call fs_distribute('{t:id}', groups => 2, pause_before => 'copy')")
+        self.lead_everything(1)
+        holder = self.begin("insert into t values (3, 0)", node=2)
+        threads = self.enterContext(concurrent.futures.ThreadPoolExecutor(1))
+        upsert = threads.submit(holder.execute, "insert into t values (4, -1) on conflict (id) do update set v = 0")
+        self.cluster.wait(lambda: upsert.done() or self.value("select is_called from reached"), "the upsert has locked its key")
+        self.cluster.pause(2)
+        try:
+            self.sql.execute("insert into t values (4, 4)")
+        finally:
+            self.cluster.resume(2)
+        with self.assertRaises(psycopg.errors.SerializationFailure):
+            upsert.result()
+            holder.execute("commit")
+
+    @marks.full
     def test_a_lost_lock_is_reported_even_if_the_transactions_new_table_has_been_swept(self):
         def is_swept():
             return not any(name.endswith(".made") for name in self.database.stored_tables())

@@ -280,6 +280,7 @@ final class SessionCalls {
     case .revokeLeases(let key):
       revokeLeases(on: key, in: transaction, limits, pause: .milliseconds(1), until: readDeadline, then: finish)
     case .awaitHolders(let key, let mode): awaitHolders(of: key, mode, in: transaction, limits, then: done)
+    case .confirmLocks: statements.confirmLocks(in: transaction, until: readDeadline, then: finish)
     case .lockSchemaKey(let table, let request):
       let key = SchemaEpoch.schemaKey(of: table)
       lock([key], request, in: transaction, limits) { [self] result in

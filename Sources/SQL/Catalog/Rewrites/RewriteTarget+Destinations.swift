@@ -2,10 +2,15 @@ import FSSQLTypes
 
 extension RewriteTarget {
   /// Returns the table of each destination as the writers of `source` see it. It has the source's identity, so that errors name the
-  /// source, and the source's privileges and owners apply.
+  /// source and its constraints, and the source's privileges and owners apply.
   package func tables(standingFor source: TableDescriptor, in catalog: CatalogSnapshot) -> [TableDescriptor] {
     destinations.map { destination in
       var table = destination.table.resolvingTypes(catalog.stored.index.userType)
+      if table.isGeneratedPartition, table.oid != source.oid {
+        let partition = table
+        table.primaryKey = partition.primaryKey.map { Self.index($0, of: partition, namedAsIn: source) }
+        table.indexes = partition.indexes.map { Self.index($0, of: partition, namedAsIn: source) }
+      }
       table.oid = source.oid
       table.schema = source.schema
       table.name = source.name
@@ -15,6 +20,26 @@ extension RewriteTarget {
       table.isGeneratedPartition = source.isGeneratedPartition
       return table
     }
+  }
+
+  /// Returns an index of a new partition with the name and the parent of the source's index that it repeats.
+  private static func index(_ index: IndexDescriptor, of partition: TableDescriptor, namedAsIn source: TableDescriptor)
+    -> IndexDescriptor
+  {
+    let related = source.allIndexes.first { own in
+      own.oid == index.inheritedFrom || own.inheritedFrom != nil && own.inheritedFrom == index.inheritedFrom
+    }
+    // The parent of the partition may be new as well.
+    let columns: [String] = index.usedColumns.map { partition.column($0).name }
+    let similar = source.allIndexes.first { own in
+      own.isUnique == index.isUnique && own.isExclusion == index.isExclusion
+        && own.usedColumns.map { source.column($0).name } == columns
+    }
+    guard let original = related ?? similar else { return index }
+    var named = index
+    named.name = original.name
+    named.inheritedFrom = original.inheritedFrom
+    return named
   }
 
   /// Returns the map of the bounds, or nil if there is no key. The `oid` of each of its partitions is a position in `destinations`.

@@ -135,6 +135,17 @@ extension StorageTransaction {
     try execute([.lockSchemaKey(table, lock)])
   }
 
+  /// Runs checks for conflicts that rely on the locks of other rows, which must not have been written yet. If one of those locks has been
+  /// lost, the conflict may be with its next holder. This then throws 40001 instead of 23505 or 23P01.
+  package func relyingOnLocks(_ checks: () throws -> Void) throws {
+    do { try checks() } catch let error as SQLError
+      where error.state == .uniqueViolation || error.state == .exclusionViolation
+    {
+      try execute([.confirmLocks])
+      throw error
+    }
+  }
+
   /// See `SessionCall.revokeLeases`.
   package func revokeLeases(on key: [UInt8]) throws {
     if !applyDirectly(.revokeLeases(key)) { try execute([.revokeLeases(key)]) }

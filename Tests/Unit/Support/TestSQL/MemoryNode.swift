@@ -296,7 +296,7 @@ final class MemoryHost: SessionHost {
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
     case .takeLeaderSnapshot, .revokeLeases, .useSnapshot, .refreshDirectory, .storeWrites, .setAnchor: break
     case .lockSchemaKey, .awaitHolders, .raiseSchemaEpoch: break
-    case .raiseFence, .lowerFence, .passFence, .expireFreshness: break
+    case .raiseFence, .lowerFence, .passFence, .expireFreshness, .confirmLocks: break
     case .advisory, .releaseSnapshot, .importSnapshot: break
     case .setCommands(let numbers):
       let seen = numbers.map { ($0, transaction.commands[$0] ?? transaction.writes) }

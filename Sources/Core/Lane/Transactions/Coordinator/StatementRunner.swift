@@ -168,6 +168,31 @@ package final class StatementRunner {
     }
   }
 
+  /// Asks the leaders whether the transaction still has its locks on the rows from `start` on that it has not written.
+  func confirmLocks(
+    from start: [UInt8] = [], in transaction: Transaction, until deadline: Instant,
+    then done: @escaping ShardClient.Completion
+  ) {
+    let part = transaction.buffer.lockChecks(from: start, countMax: TransactionLimits.keysMax)
+    // No leader has a deferred lock yet, and a schema key stands for no row.
+    let checks: [RowCheck] = part.rows.map { $0.check }.filter { check in
+      transaction.buffer[check.key]?.isDeferred == false && !SchemaEpoch.isSchemaKey(check.key)
+    }
+    let slices = client.partition(checks, countMax: TransactionLimits.keysMax, key: { $0.key }, bytes: { $0.key.count })
+    client.forEach(slices) { [self] slice, next in
+      client.sendAll(slice, until: deadline) {
+        transaction.request(.check($0, since: nil, through: nil))
+      } take: { response, _ in
+        if case .checked(let count) = response { count } else { nil }
+      } then: {
+        next($0)
+      }
+    } then: { [self] problem in
+      guard problem == nil, let rest = part.rest else { return done(problem) }
+      confirmLocks(from: rest, in: transaction, until: deadline, then: done)
+    }
+  }
+
   /// Adds to a row of a request for `mode` what the transaction already holds.
   static func completed(_ wanted: LockRequest.Row, _ mode: LockMode, in transaction: Transaction)
     -> LockRequest.Row

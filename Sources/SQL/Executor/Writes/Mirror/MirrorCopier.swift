@@ -83,11 +83,13 @@ package struct MirrorCopier {
   package func copy(locked rows: [KeyedRow], waitMilliseconds: UInt16) throws {
     var current: Int?
     do {
-      let unchecked = try TableMirror(converter, waitMilliseconds: waitMilliseconds, context).copy(rows) {
-        current = $0
+      try context.environment.storage.relyingOnLocks {
+        let unchecked = try TableMirror(converter, waitMilliseconds: waitMilliseconds, context).copy(rows) {
+          current = $0
+        }
+        try context.flushWrites()
+        try checkConflicts(of: unchecked)
       }
-      try context.flushWrites()
-      try checkConflicts(of: unchecked)
     } catch var error as SQLError where error.concernsRow {
       if let current, let row = try converter.describe(rows[current], in: converter.sourceLayout()) {
         error.detail = ((error.detail.map { [$0] } ?? []) + ["The existing row \(row) cannot be copied."]).joined(

@@ -21,6 +21,7 @@ import FSTables
 /// 2. A key of a destination is locked only under the lock on its source row, and after the source's unique keys have been checked.
 ///    So two writers wait for each other here only if the conversion makes their keys collide.
 /// 3. Nothing is read at the snapshot, and no lock is compared with it. The copy is therefore invisible to a transaction's isolation.
+/// 4. The source's locks can be lost, so a duplicate is reported only after they have been confirmed.
 final class TableMirror {
   /// A change of the source. The rows are in their stored form.
   struct Change {
@@ -77,8 +78,10 @@ final class TableMirror {
 
   /// Applies a statement's changes in order. `progress` is that of `TableWriter.apply`.
   func apply(_ changes: [Change], progress: (Int?) -> Void) throws {
-    for row in try write(changes, keepsCopies: false, progress: progress) {
-      try context.environment.note(rowKeys: [row.key], toCheckAgainst: row.index.descriptor, of: converter.source)
+    try context.environment.storage.relyingOnLocks {
+      for row in try write(changes, keepsCopies: false, progress: progress) {
+        try context.environment.note(rowKeys: [row.key], toCheckAgainst: row.index.descriptor, of: converter.source)
+      }
     }
   }
 
