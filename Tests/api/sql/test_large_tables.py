@@ -230,6 +230,17 @@ class PagesRead(Case):
                             select g, nullif(g % 1000, 0), md5(g::text)::uuid, repeat('x', 1000 + g % 50) from generate_series(1, 40000) g""")
         self.sql.execute("create index by_token on t (token); create index by_customer on t (customer)")
 
+    def take_checkpoint(self):
+        """Resolving a load has little log, but its replay would read many pages. The first checkpoint to end may have begun before it."""
+        wanted = self.cluster.metric(1, "filestore_checkpoints_total") + 2
+        self.sql.execute("create table filler (note text)")
+
+        def write_log():
+            self.sql.execute("insert into filler select repeat('x', 1000) from generate_series(1, 100)")
+            return self.cluster.metric(1, "filestore_checkpoints_total") >= wanted
+
+        self.cluster.wait(write_log, "two checkpoints have ended")
+
     def pages_read(self, statement):
         """Runs a statement with an empty cache."""
         self.sql.close()
@@ -244,6 +255,7 @@ class PagesRead(Case):
     def test_analyze_and_a_count_read_a_small_part_of_the_pages(self):
         self.assertIn("Seq Scan", self.plan("select count(*) from t"), "nothing is known about the table yet")
         self.analyze_by_sampling("t")
+        self.take_checkpoint()
         whole = self.pages_read("select count(note) from t")
         self.assertGreater(whole, 2000)
         self.assertLess(self.pages_read("analyze t"), whole / 3)
