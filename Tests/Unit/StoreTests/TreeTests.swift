@@ -56,6 +56,25 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
+  /// A new record would not fit into the gap, so each of these updates would otherwise compact its leaf.
+  @Test func valuesShrinkInFullLeaves() throws {
+    let harness = try Harness()
+    try harness.create()
+    var model = Model()
+    var counts = [Int](repeating: 100, count: 400)
+    for step in 0..<4_000 {
+      let number = step < 400 ? step : step * 123 % 400
+      if step >= 400 { counts[number] = max(0, counts[number] + 3 - step % 31) }
+      try harness.put(numbered(number), filled(counts[number], step))
+      model.put(numbered(number), filled(counts[number], step))
+      guard step >= 400, step % 100 == 0 else { continue }
+      #expect(try harness.holds(model))
+      harness.store.checkInvariants()
+    }
+    try harness.checkpoint()
+    #expect(harness.verify().findings == [])
+  }
+
   @Test func overflowPagesAreFreedWithTheirValue() throws {
     let harness = try Harness()
     try harness.create()

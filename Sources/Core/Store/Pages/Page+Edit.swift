@@ -56,6 +56,14 @@ extension Page {
     record(index).storeBytes(of: UInt16(storedCount).littleEndian, toByteOffset: 2, as: UInt16.self)
   }
 
+  /// Shortens the stored bytes of an inline record, which the caller must then fill. The bytes after them become garbage.
+  func shrinkRecord(at index: Int, by surplus: Int) {
+    let storedCount = stored(index).count - surplus
+    precondition(surplus > 0 && storedCount >= 0 && hasValueInPlace(index), "a record shrinks within its value")
+    record(index).storeBytes(of: UInt16(storedCount).littleEndian, toByteOffset: 2, as: UInt16.self)
+    garbage += surplus
+  }
+
   /// `memmove` would use a string instruction, which copies single bytes if the distance is short.
   private func moveDown(_ range: Range<Int>, by distance: Int) {
     var source = base + range.lowerBound

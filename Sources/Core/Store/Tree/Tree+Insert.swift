@@ -46,8 +46,8 @@ extension Store {
 
   func dirtyPointer(_ page: Page) -> PagePointer { PagePointer(page: page.id, checksum: 0, birth: epoch) }
 
-  /// Overwrites a value of the same length, or with a longer one if a new record would make the leaf compact itself. A leaf
-  /// that was filled in key order would otherwise do so for nearly every update.
+  /// Overwrites a value of the same length, or with a longer or a shorter one if a new record would make the leaf compact itself. A
+  /// leaf that was filled in key order would otherwise do so for nearly every update.
   func replaceInPlace(
     _ tree: UnsafeMutablePointer<Tree>, _ leaf: Page, _ index: Int, _ value: UnsafeRawBufferPointer
   ) -> Bool {
@@ -55,11 +55,18 @@ extension Store {
     let extra = value.count - leaf.stored(index).count
     if extra != 0 {
       let keyCount = leaf.key(index).count
-      guard extra > 0, extra <= leaf.gapCount, leaf.gapCount < Page.recordHeaderCount + keyCount + value.count,
+      guard extra <= leaf.gapCount, leaf.gapCount < Page.recordHeaderCount + keyCount + value.count,
         Store.isInline(keyCount: keyCount, valueCount: value.count)
       else { return false }
-      leaf.growRecord(at: index, by: extra)
-      tree.pointee.bytes += UInt64(extra)
+      if extra > 0 {
+        leaf.growRecord(at: index, by: extra)
+        tree.pointee.bytes += UInt64(extra)
+      } else {
+        // A leaf that becomes small has to be merged.
+        guard leaf.usedCount + extra >= Store.smallCount else { return false }
+        leaf.shrinkRecord(at: index, by: -extra)
+        tree.pointee.bytes -= UInt64(-extra)
+      }
     }
     if let source = value.baseAddress {
       leaf.stored(index).baseAddress?.copyMemory(from: source, byteCount: value.count)
