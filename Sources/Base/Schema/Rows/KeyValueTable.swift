@@ -65,7 +65,7 @@ import FSEncoding
   /// Returns the value in a valid row.
   package static func value(in row: [UInt8]) -> ArraySlice<UInt8> { row[valueOffset(flags: row[0])...] }
 
-  package static func value(in row: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+  @inlinable package static func value(in row: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
     row.rest(valueOffset(flags: row[0]))
   }
 

@@ -94,6 +94,12 @@ extension ComponentPlace {
     let place = self
     let hasNumbers = component.kind != .string && component.kind != .paddedString
     let numbers = ByteSpan.offset(block.extendArena(by: hasNumbers ? 8 * rows.count : 0).word)
+    if preceding.isEmpty, !component.isDescending {
+      if component.kind == .integer {
+        locatePlainIntegers(rows, in: block, storingAt: numbers, replacingNullsAt: cells)
+      }
+      if component.kind == .string { locatePlainStrings(rows, in: block, replacingNullsAt: cells) }
+    }
     var keys = block.keys.dropFirst(rows.lowerBound)
     var entries = block.rows.dropFirst(rows.lowerBound)
     for row in 0..<rows.count where cells[row] == CellColumn.null {
@@ -114,6 +120,61 @@ extension ComponentPlace {
       }
     }
     return true
+  }
+
+  /// Sets the cells of positive integers that have no zero byte, and leaves the others null. `numbers` is an offset in the arena.
+  @inline(never) private func locatePlainIntegers(
+    _ rows: Range<Int>, in block: RowBlock, storingAt numbers: Int, replacingNullsAt cells: UnsafeMutablePointer<Int64>
+  ) {
+    let arena = UnsafeMutableRawPointer(mutating: block.arena)
+    forEachFirstComponent(of: rows, in: block, withNullAt: cells) { row, start, available in
+      let count = Int(start.load(as: UInt8.self)) &- 0x80
+      guard count >= 1, count < 8, count < available else { return }
+      // The arena's slack follows the last key.
+      let digits = UInt64(littleEndian: start.loadUnaligned(fromByteOffset: 1, as: UInt64.self))
+      let padded = digits | UInt64.max &<< UInt64(truncatingIfNeeded: 8 &* count)
+      let zeroBytes = (padded &- 0x0101_0101_0101_0101) & ~padded & 0x8080_8080_8080_8080
+      guard zeroBytes == 0 else { return }
+      let number = digits.byteSwapped &>> UInt64(truncatingIfNeeded: 64 &- 8 &* count)
+      let offset = numbers &+ 8 &* row
+      arena.storeBytes(of: number.littleEndian, toByteOffset: offset, as: UInt64.self)
+      // The cell needs another byte if the highest bit would be taken for a sign.
+      cells[row] = ByteSpan.word(offset: offset, length: count &+ Int(truncatingIfNeeded: digits &>> 7 & 1))
+    }
+  }
+
+  /// Sets the cells of strings without an escaped byte, and leaves the others null.
+  @inline(never) private func locatePlainStrings(
+    _ rows: Range<Int>, in block: RowBlock, replacingNullsAt cells: UnsafeMutablePointer<Int64>
+  ) {
+    let arena = block.arena
+    forEachFirstComponent(of: rows, in: block, withNullAt: cells) { row, start, available in
+      guard start.load(as: UInt8.self) == 0x80 else { return }
+      let end = UnsafeRawBufferPointer(start: start, count: available).offset(of: 1, from: 1)
+      guard end &+ 1 < available, start.load(fromByteOffset: end &+ 1, as: UInt8.self) == 1 else { return }
+      cells[row] = ByteSpan.word(offset: start - arena &+ 1, length: end &- 1)
+    }
+  }
+
+  /// Calls `body` with each row's position, the start of its first component, and the positive number of bytes from there on.
+  @inline(__always) private func forEachFirstComponent(
+    of rows: Range<Int>, in block: RowBlock, withNullAt cells: UnsafeMutablePointer<Int64>,
+    _ body: (_ row: Int, _ start: UnsafeRawPointer, _ available: Int) -> Void
+  ) {
+    let isInRowKey = isInRowKey
+    let keys = block.keys.dropFirst(rows.lowerBound)
+    let entries = block.rows.dropFirst(rows.lowerBound)
+    for row in 0..<rows.count where cells[row] == CellColumn.null {
+      var bytes = keys.bytes(at: row)
+      var skip = StateKey.rowPrefixBytes
+      if isInRowKey {
+        guard let rowKey = IndexEntry.rowKey(key: bytes, row: entries.bytes(at: row)) else { continue }
+        bytes = rowKey
+        skip = 0
+      }
+      guard skip < bytes.count, let start = bytes.baseAddress else { continue }
+      body(row, start + skip, bytes.count &- skip)
+    }
   }
 
   @inline(__always) private static func word(of text: UnsafeRawBufferPointer, in arena: UnsafeRawPointer) -> Int64 {
