@@ -20,8 +20,8 @@ package struct BystanderOptions: Sendable {
 
   var pageRead: Nanoseconds { .milliseconds(pageReadMilliseconds) }
   var cachePages: Int { (cacheMebibytes << 20) / Store.pageBytes }
-  /// The rows of the large table. Each takes about 1.8 KiB, with its index entries.
-  var rowCount: Int { cacheMebibytes * 3_000 }
+  /// The rows of the large table. Each takes about 1.4 KiB, with its index entries.
+  var rowCount: Int { cacheMebibytes * 3_750 }
 
   /// How much longer than alone a statement of the bystander may take. A slower disk has no such bound.
   var extraWaitMax: Nanoseconds? { pageReadMilliseconds <= 1 ? .milliseconds(20) : nil }
