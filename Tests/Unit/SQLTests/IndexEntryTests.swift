@@ -98,7 +98,7 @@ import Testing
   func anOldIndexKeepsItsFormatUntilItIsRebuilt(rebuild: String) throws {
     let node = MemoryNode(isFinalized: false)
     func areCompact() throws -> [Bool] {
-      let table = try #require(node.directory.tables.filter { $0.name.contains(".by_v") }.max { $0.id < $1.id })
+      let table = try #require(node.directory.tables.filter { $0.name.contains("by_v") }.max { $0.id < $1.id })
       return node.rows(of: table).map { IndexEntry.refersToSuffix($0.row) }
     }
     func read() -> [String]? {
