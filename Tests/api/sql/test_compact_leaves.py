@@ -86,3 +86,17 @@ class CompactLeaves(test_limits.NodeCase):
 
     def test_with_encryption(self):
         self.check(is_encrypted=True)
+
+    def test_an_index_that_is_replayed_from_the_log_keeps_its_size(self):
+        """With plain leaves, it would be over twice as large."""
+        self.start(FILESTORED_CORES="1")
+        sql = self.connect()
+        sql.execute("create table t (k int primary key, v int); insert into t select k, k from generate_series(1, 30000) k")
+        sql.execute("create index by_v on t (v)")
+        # The log marks an entry as committed in a later block.
+        sql.execute("create table later ()")
+        size = "select pg_relation_size('by_v') from t where k = 1"
+        [before] = sql.execute(size).fetchone()
+        self.cluster.kill(1)
+        [after] = self.restart().execute(size).fetchone()
+        self.assertLess(after, 1.4 * before)

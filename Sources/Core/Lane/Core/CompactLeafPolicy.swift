@@ -1,5 +1,6 @@
 import FSEncoding
 import FSSchema
+import FSStore
 import FSTables
 
 /// Tells the store which leaves to compact: those with the small entries of SQL's indexes (Docs/Decisions/0354).
@@ -7,22 +8,28 @@ import FSTables
 /// Scans and updates of tables thus keep their cost. The answer only chooses between two formats of the same records, so replicas
 /// need not agree on it.
 struct CompactLeafPolicy {
-  /// Weak, because the store holds the policy.
-  weak var system: Replica?
+  private let system: () -> ShardMachine?
   /// For tests: the rows of all user tables qualify.
-  let acceptsAllRows: Bool
+  private let acceptsAllRows: Bool
 
   /// Sharing saves too little in larger values.
   private static var valueBytesMax: Int { 60 }
   /// The first byte of a row of an SQL table. An entry starts with zero or with the length of a key, which is at least 2.
   private static var sqlRowFormat: UInt8 { 1 }
 
-  func isWanted(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) -> Bool {
+  /// Replaces the store's policy. `system` returns the state machine of the system shard. It must capture its objects weakly,
+  /// because the store holds the policy.
+  static func install(in store: Store, system: @escaping () -> ShardMachine?) {
+    let policy = CompactLeafPolicy(system: system, acceptsAllRows: store.limits.compactsEagerly)
+    store.compactLeaves.isWanted = { policy.isWanted(key: $0, value: $1) }
+  }
+
+  private func isWanted(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) -> Bool {
     guard key.count >= StateKey.rowPrefixBytes, key[0] == StateKey.rowKind, acceptsAllRows || Self.isIndexEntry(value)
     else { return false }
     // The catalog must not be read while the system shard applies a command.
-    guard !TableID(key.bigEndian(1, as: UInt32.self)).isSystem, let system else { return false }
-    return system.machine.catalog.clusterVersion >= .fourth
+    guard !TableID(key.bigEndian(1, as: UInt32.self)).isSystem, let machine = system() else { return false }
+    return machine.catalog.clusterVersion >= .fourth
   }
 
   /// Returns whether a stored value has the shape of a small row of a `KeyValueTable`, and is not a row of an SQL table.

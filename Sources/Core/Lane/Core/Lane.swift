@@ -63,8 +63,7 @@ package final class Lane {
     self.now = now
     budget = TurnBudget(limit: opened.settings.limits.turnWork)
     tracer = Tracer(seed: ~settings.seed ^ boot << 32 ^ UInt64(settings.me.node.rawValue) << 48)
-    let policy = CompactLeafPolicy(system: system, acceptsAllRows: store.limits.compactsEagerly)
-    store.compactLeaves.isWanted = { policy.isWanted(key: $0, value: $1) }
+    CompactLeafPolicy.install(in: store) { [weak replica = system] in replica?.machine }
   }
 
   /// Sets the receiver of upward calls. Must be called once, before the first step.

@@ -120,6 +120,8 @@ package enum Startup {
     // This also gives the lane Raft settings that it shares with no other lane.
     settings.raft.quarantine = start.peers.quarantine
     let stored = try StoredShards(store, files, newestVersion: settings.supportedVersions.newest)
+    // Early apply needs a policy before the lane installs its own.
+    CompactLeafPolicy.install(in: store) { [weak machine = stored.system.machine] in machine }
     let journalIdentity = JournalIdentity(directory: identity.directory, lane: identity.lane, boot: start.boot.number)
     let early = EarlyApply(stored.shards, stored.system, settings, store) { missing in
       do throws(OpenError) { try loadPage(missing, store, files) } catch { return false }  // reported by the event loop
