@@ -186,8 +186,23 @@ class Counts(Case):
         self.assertEqual(self.value(self.COUNT), 250)
         self.assertEqual(self.value(f"select count(*) from fs_as_of(null::t, {commit})"), 290)
         self.sql.execute(f"set filestore.as_of = '@{commit}'")
-        self.assertIn(self.INDEXED, self.plan(self.COUNT))
+        selective = f"{self.COUNT} where customer = 1"
+        self.assertIn(self.INDEXED, self.plan(selective))
+        self.assertEqual(self.value(selective), 29)
         self.assertEqual(self.value(self.COUNT), 290)
+
+    def test_a_count_of_the_past_needs_no_index(self):
+        """The old storage of a rebuilt index can be removed while the table still has the rows of that time."""
+        self.start()
+        self.create_indexed()
+        self.sql.execute("delete from t where id <= 10")
+        commit = self.value("select fs_last_commit()")
+        self.sql.execute("reindex index by_customer")
+        self.sql.execute(f"set filestore.as_of = '@{commit}'")
+        self.assertIn("Seq Scan", self.plan(self.COUNT))
+        self.assertEqual(self.value(self.COUNT), 290)
+        self.sql.execute("reset filestore.as_of")
+        self.assertIn(self.INDEXED, self.plan(self.COUNT))
 
     def test_a_serializable_count_conflicts_with_insertions_and_deletions(self):
         self.start()

@@ -152,6 +152,8 @@ struct AccessChooser {
   /// Lowers the cost of the covering indexes that have fewer bytes than the table, if every path reads all rows. Beside a restricted
   /// path, the choice would depend on the values in the conditions, and a cached plan would have to check them.
   private func discountNarrowIndexes(_ candidates: inout [Candidate], _ paths: [AccessPath]) {
+    // An index of the past may have lost its storage since, which must not fail a query that does not need it.
+    guard !builder.estimator.readsPast else { return }
     guard candidates.contains(where: { $0.isIndexOnly }), !paths.contains(where: { $0.isRestricted }),
       !builder.estimator.disabled.contains(.indexScan), let entries = EntryCost(builder.scan)
     else { return }

@@ -67,6 +67,7 @@ package struct LeafScanPlanner {
     }
     var estimator = Estimator(literals: nil, rules: RuleLog(disabled: context.disabledRules))
     estimator.disabled = context.disabledMethods
+    estimator.readsPast = context.readsPast
     estimator.add(Plan(.scan(scan)))
     return AccessChooser(scan, conditions: conditions, estimator).choose().scan
   }

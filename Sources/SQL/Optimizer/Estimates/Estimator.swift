@@ -29,6 +29,8 @@ struct Estimator {
   /// See `StatementColumns.constants`.
   var constantColumns: Set<ColumnID> = []
   var disabled: PlanMethods = []
+  /// See `PlanningContext.readsPast`.
+  var readsPast = false
 
   static let tableRows = 10_000.0
   static let distinctValues = 100.0

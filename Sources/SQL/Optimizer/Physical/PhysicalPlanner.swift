@@ -16,6 +16,7 @@ final class PhysicalPlanner: InputPlanner {
     estimator = Estimator(literals: environment.literals, rules: environment.rules)
     estimator.constantColumns = environment.columns.constants
     estimator.disabled = environment.context.disabledMethods
+    estimator.readsPast = environment.context.readsPast
     mayHashRows = !environment.statement.runsRowByRow && environment.rules.allows(.hashCorrelatedRows)
   }
 

@@ -136,6 +136,7 @@ extension StatementContext: PlanningContext {
   package var functions: FunctionTable { node.engine.builtIns.functions }
   package var disabledMethods: PlanMethods { settings.current.disabledMethods }
   package var disabledRules: RuleSet { settings.current.disabledRules }
+  package var readsPast: Bool { session.currentTransaction?.readsPast ?? false }
   package var validatesPlans: Bool { node.engine.validatesStrictly }
   package var nextIdentity: Function { Sequences.nextIdentity }
   package var currentRowKey: Function { Cursors.currentRowKey }
