@@ -209,6 +209,14 @@ class Indexes(Case):
         self.assertEqual([(one["kind"], one["object"]) for one in problems], [("wrong-entry", "ordered"), ("extra-entry", "ordered")])
         self.assert_repaired_by_statements(problems)
 
+    def test_a_stored_value_that_contradicts_the_key_of_its_entry_is_found(self):
+        before = self.stored("ordered")
+        self.sql(ITEM_ROWS.format(21, 21))
+        [(key, reference)] = self.stored("ordered").items() - before.items()
+        # A row of a table with 6 columns, in which the second one, n, has one byte.
+        self.store("ordered", {key: reference + bytes([1, 6, 2, 1, 99])})
+        self.assert_repaired_by_statements(self.assert_found({("wrong-entry", "ordered"): ["(id)=(21)"]}))
+
     def test_a_replaced_function_is_found_and_the_named_rows_are_limited(self):
         self.sql(ITEM_ROWS.format(21, 2500), "create function f(int) returns int immutable return $1", "create index by_f on items (f(id))",
                  "create or replace function f(int) returns int immutable return -$1")

@@ -83,7 +83,14 @@ final class IndexCheck {
     var values = [Datum](repeating: .null, count: primary.table.columns.count)
     for (position, value) in zip(layout.decoder.positions, covered) { values[position] = value }
     let isUnique = !IndexEntry.refersToSuffix(entry.row)
-    return (try? layout.entry(for: values, rowKey: rowKey, isUnique: isUnique, buffer: &buffer)) ?? entry.row
+    guard let current = try? layout.entry(for: values, rowKey: rowKey, isUnique: isUnique, buffer: &buffer) else {
+      return entry.row
+    }
+    guard index.entryFormat == .compact, current != entry.row else { return current }
+    // Encoding omits a value that the key should give back. If the entry stores another one, queries can return that.
+    guard let restored = try? layout.decode(key: entry.key, row: current) else { return entry.row }
+    let isSame = restored.elementsEqual(covered) { $0.isIdentical(to: $1) }
+    return isSame ? current : entry.row
   }
 
   // MARK: - Conflicts
