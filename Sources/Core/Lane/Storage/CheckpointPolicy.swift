@@ -72,7 +72,7 @@ struct CheckpointPolicy {
   func dirtyPagesLimit(_ cache: CacheUsage) -> Int {
     // Since the dirty pages have displaced clean ones, the lane has read a whole cache of pages.
     let isReadHeavy = framesTakenAtExcess.map { cache.framesTaken - $0 > cache.usableFrames } ?? false
-    guard !isReadHeavy, !cache.hasBorrowed else { return cache.dirtyPagesMax }
+    guard !isReadHeavy, !cache.sharesFrames else { return cache.dirtyPagesMax }
     let raised = min(cache.dirtyPagesMax + cache.rewrittenPages, cache.usableFrames * 2 / 3, Self.recoveryPagesMax)
     return max(cache.dirtyPagesMax, raised)
   }

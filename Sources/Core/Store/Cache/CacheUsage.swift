@@ -9,18 +9,18 @@ package struct CacheUsage: Equatable, Sendable {
   package var usableFrames: Int
   /// The frames that have been taken for loaded and new pages since the store was opened.
   package var framesTaken: Int
-  /// Whether the cache has frames of other lanes, which it cannot return while they are dirty.
-  package var hasBorrowed: Bool
+  /// Whether the cache has borrowed frames from other lanes, or has lent them some. It cannot give up a frame that is dirty.
+  package var sharesFrames: Bool
 
   package init(
-    dirtyPages: Int, rewrittenPages: Int, dirtyPagesMax: Int, usableFrames: Int, framesTaken: Int, hasBorrowed: Bool
+    dirtyPages: Int, rewrittenPages: Int, dirtyPagesMax: Int, usableFrames: Int, framesTaken: Int, sharesFrames: Bool
   ) {
     self.dirtyPages = dirtyPages
     self.rewrittenPages = rewrittenPages
     self.dirtyPagesMax = dirtyPagesMax
     self.usableFrames = usableFrames
     self.framesTaken = framesTaken
-    self.hasBorrowed = hasBorrowed
+    self.sharesFrames = sharesFrames
   }
 }
 
@@ -29,6 +29,6 @@ extension Store {
     CacheUsage(
       dirtyPages: dirtyCount, rewrittenPages: state.pointee.rewrittenCount, dirtyPagesMax: dirtyPagesMax,
       usableFrames: usableFrames, framesTaken: state.pointee.framesTaken,
-      hasBorrowed: frames.pointee.framesMax > limits.framesMax)
+      sharesFrames: frames.pointee.framesMax != limits.framesMax)
   }
 }

@@ -11,7 +11,7 @@ import Testing
   private struct Subject {
     var policy: CheckpointPolicy
     var cache = CacheUsage(
-      dirtyPages: 0, rewrittenPages: 0, dirtyPagesMax: 900, usableFrames: 2_400, framesTaken: 0, hasBorrowed: false)
+      dirtyPages: 0, rewrittenPages: 0, dirtyPagesMax: 900, usableFrames: 2_400, framesTaken: 0, sharesFrames: false)
     var seat: VoterSeat?
 
     init(logLimit: UInt64 = 1 << 30, frames: Int = 2_400) {
@@ -55,7 +55,7 @@ import Testing
 
   @Test func aCacheWithBorrowedFramesKeepsTheUsualLimit() {
     var lane = Subject()
-    lane.cache.hasBorrowed = true
+    lane.cache.sharesFrames = true
     let needs = [lane.need(rewritten: 900), lane.need(rewritten: 901)]
     #expect(needs == [.notDue, .urgent])
   }
