@@ -89,6 +89,23 @@ class Sizes(unittest.TestCase):
         self.assertEqual((after["saving"], rebuilds), (0, []))
         self.assertLess(after["bytes"], 0.4 * before["bytes"])
 
+    def test_a_hashed_table_gets_no_advice_to_move_its_medium_values(self):
+        self.sql.execute("""create table hashed (id int primary key, body text) with (partition = hash, shards = 2);
+                            insert into hashed select g, repeat('x', 8000) from generate_series(1, 300) g""")
+        self.addCleanup(self.sql.execute, "drop table hashed")
+        self.wait(lambda: self.report("hashed")[0]["hashed"]["bytes"] > 2_000_000, "the rows are in their pages")
+        self.assertEqual(self.report("hashed")[1], [])
+
+    def test_an_old_snapshot_sees_the_size_of_a_table_whose_type_has_become_wider(self):
+        self.sql.execute("""create table widened (id int primary key, n int, pad text);
+                            insert into widened select g, 1, repeat('p', 200) from generate_series(1, 2000) g""")
+        self.addCleanup(self.sql.execute, "drop table widened")
+        with postgres.connect(self.cluster) as reader:
+            reader.execute("begin isolation level repeatable read; select count(*) from pg_class")
+            self.sql.execute("alter table widened alter n type bigint")
+            self.sql.execute("update widened set n = 5000000000")
+            self.assertEqual(reader.execute("select count(saving) from fs_sizes where name = 'widened'").fetchone(), (1,))
+
     def test_only_a_maintainer_gets_a_saving_and_no_function_runs(self):
         self.sql.execute("""
             create role keeper login; create role stranger login;

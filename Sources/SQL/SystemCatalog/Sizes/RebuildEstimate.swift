@@ -45,7 +45,7 @@ struct RebuildEstimate {
   init(of table: TableDescriptor, index: IndexDescriptor?, _ view: SystemView) throws {
     // No key is computed, so the versions of collators do not matter.
     let rows = try view.transaction.layout(of: table.ignoringCollatorVersions)
-    largeValues = view.session.statement.largeValueSettings
+    largeValues = view.session.statement.largeValueSettings.applied(to: table)
     node = view.node
     guard var rebuilt = index else {
       var rewritten = table
@@ -108,11 +108,16 @@ struct RebuildEstimate {
         for case (let key, let row?) in zip(keys, try storage.get(keys)) {
           let stored = KeyedRow(key: key, row: row)
           comparison.oldSpace += RowSpace.bytes(keyCount: key.count, rowCount: row.count)
-          if let indexed {
-            comparison.newSpace += try space(ofEntry: stored, after: previousKey, of: indexed)
-            previousKey = key
-          } else {
-            try compare(row: stored, &comparison)
+          do {
+            if let indexed {
+              comparison.newSpace += try space(ofEntry: stored, after: previousKey, of: indexed)
+              previousKey = key
+            } else {
+              try compare(row: stored, &comparison)
+            }
+          } catch let error as SQLError where error.state == .dataCorrupted {
+            // The row is newer than the session's definition of the table, and can have a wider type.
+            comparison.newSpace += RowSpace.bytes(keyCount: key.count, rowCount: row.count)
           }
         }
       }
