@@ -144,6 +144,13 @@ class Counts(Case):
         self.fill("t")
         self.assertIn(self.INDEXED, self.plan(self.COUNT))
 
+    def test_an_index_that_includes_large_values_is_not_counted(self):
+        self.start()
+        self.sql.execute("create table t (id int primary key, customer int, note text, body text)")
+        self.sql.execute("insert into t select g, g, repeat('n', 300), repeat('b', 3000) from generate_series(1, 300) g")
+        self.sql.execute("create index wide on t (customer) include (body); analyze t")
+        self.assertIn("Seq Scan", self.plan(self.COUNT))
+
     def test_policies_hide_entries_as_they_hide_rows(self):
         self.start()
         self.create_indexed()

@@ -8,7 +8,7 @@ import FSSQLTypes
 /// cache, where an index saves nothing.
 struct EntryCost {
   private let statistics: TableStatistics
-  private let primaryKey: [IndexDescriptor.Column]
+  private let table: TableDescriptor
   private let rowBytes: Double
 
   /// What a row or an entry takes in a page besides its values.
@@ -24,16 +24,19 @@ struct EntryCost {
     let rowBytes = columns.reduce(Self.overheadBytes) { $0 + (Self.bytes(of: $1) ?? 0) }
     guard statistics.rows * rowBytes >= Double(SQLLimits.largeTableBytes) else { return nil }
     self.statistics = statistics
-    primaryKey = scan.table.primaryKey?.columns ?? []
+    table = scan.table
     self.rowBytes = rowBytes
   }
 
   /// Returns the cost of an entry, which is less than the 1 of a row. Returns nil if the index is no better than the table.
   ///
   /// The keys of an expression or a collation have no known width. Such an index also cannot be read once its collator has changed,
-  /// which must not fail a query that does not need it.
+  /// which must not fail a query that does not need it. The statistics also lack the width of a value that is outside its row, whereas
+  /// an entry includes all of it.
   func cost(ofEntryIn index: IndexDescriptor) -> Double? {
     guard !index.hasCollators, index.expressionCollators == nil else { return nil }
+    guard index.included.allSatisfy({ table.column($0).type.length > 0 }) else { return nil }
+    let primaryKey: [IndexDescriptor.Column] = table.primaryKey?.columns ?? []
     let keys = (index.columns + primaryKey).map { $0.id }
     var entryBytes = Self.overheadBytes
     // An entry can have its key columns in its value too.
