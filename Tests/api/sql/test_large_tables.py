@@ -103,6 +103,12 @@ class Samples(Case):
         self.sql.execute("delete from t where g between 5000 and 10000")
         self.check_statistics("t")
 
+    def test_values_outside_their_rows_do_not_sort_first(self):
+        self.start()
+        self.sql.execute("create table t (id int primary key, body text)")
+        self.sql.execute("insert into t select g, chr(97 + g % 26) || repeat('x', 3000) from generate_series(1, 1000) g; analyze t")
+        self.assertGreater(self.estimate("select * from t where body >= 'a'"), 300)
+
     def test_rows_that_are_not_committed_count_only_for_their_transaction(self):
         self.start()
         self.create("t")

@@ -33,6 +33,8 @@ package struct SampledValue: Comparable, Sendable {
   }
 
   var isNull: Bool { byteCount == 0 }
+  /// Whether the value was not read, so that its place in the order is unknown. No encoding starts with a zero byte.
+  var isUnread: Bool { !isNull && words.0 == 0 }
 
   var start: [UInt8] {
     withUnsafeBytes(of: (words.0.bigEndian, words.1.bigEndian, words.2.bigEndian)) { Array($0.prefix(byteCount)) }

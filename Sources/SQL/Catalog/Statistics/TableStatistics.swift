@@ -66,6 +66,7 @@ package struct ColumnStatistics: Codable, Sendable {
     commonValues = common.map { values[$0.lowerBound].start }
     commonShares = common.map { Double($0.count) / Double(sample.count) }
     for run in common.sorted(by: { $0.lowerBound > $1.lowerBound }) { values.removeSubrange(run) }
+    values.removeAll { $0.isUnread }
     let groups = min(detail, values.count - 1)
     if groups > 0 { histogram = (0...groups).map { values[$0 * (values.count - 1) / groups].start } }
   }
