@@ -157,6 +157,33 @@ import Testing
     withExtendedLifetime(probe) {}
   }
 
+  @Test(arguments: [true, false]) func aShortRunAssemblesTheRecordsUpToItsBound(forward: Bool) throws {
+    let (harness, model) = try store(appending: (0..<2_000).map { entry($0) })
+    let cursor = try harness.store.cursor(shard)
+    let expected: [Row] = forward ? Array(model.rows[..<20]) : Array(model.rows[1_998...].reversed())
+    #expect(try forward ? cursor.first() : cursor.last())
+    let found = try model.rows[forward ? 20 : 1_998].key.withUnsafeBytes {
+      try cursor.shortRun(forward: forward, bound: $0)
+    }
+    let run = try #require(found)
+    try #require(run.count == expected.count && run.reachesBound)
+    let buffer = UnsafeMutableRawPointer.allocate(byteCount: ShortRecord.bufferCount, alignment: 16)
+    defer { buffer.deallocate() }
+    for (index, row) in expected.enumerated() {
+      let record = try #require(run[index])
+      record.copyKey(to: buffer)
+      #expect(Array(UnsafeRawBufferPointer(start: buffer, count: record.keyCount)) == row.key)
+      #expect(row.value.starts(with: record.valueStart))
+      for skipped in 0...record.valueStart.count {
+        record.copyValue(skipping: skipped, to: buffer)
+        let copied = UnsafeRawBufferPointer(start: buffer, count: record.valueCount - skipped)
+        #expect(Array(copied) == Array(row.value[skipped...]))
+      }
+    }
+    cursor.move(to: run.count - 1, in: run)
+    #expect(try Array(cursor.key()) == expected.last?.key)
+  }
+
   @Test func differencesAndSalvageReadCompactLeaves() throws {
     let (harness, model) = try store(appending: (0..<600).map { entry($0) })
     try harness.checkpoint()

@@ -17,13 +17,13 @@
 // A short record has no contiguous key or value, so readers assemble them in a buffer.
 
 /// The first two bytes of a short record.
-struct ShortRecord {
-  let bits: Int
+@usableFromInline struct ShortRecord {
+  @usableFromInline let bits: Int
 
-  static var flag: Int { 0x8000 }
-  static var headerCount: Int { 2 }
+  @inlinable static var flag: Int { 0x8000 }
+  @inlinable static var headerCount: Int { 2 }
   /// The key bytes that a slot holds.
-  static var headCount: Int { 6 }
+  @inlinable static var headCount: Int { 6 }
   static var keyRestMax: Int { 63 }
   static var valueRestMax: Int { 31 }
   /// The longest key and value together, in bytes.
@@ -31,27 +31,29 @@ struct ShortRecord {
   /// The bytes that assembling a key or a value may overwrite, since it copies in steps of 32.
   static var bufferCount: Int { 128 }
 
-  @inline(__always) init(at record: UnsafeRawPointer) { bits = Page.keyCount(record) }
+  @inlinable @inline(__always) init(at record: UnsafeRawPointer) {
+    bits = Int(UInt16(littleEndian: record.loadUnaligned(as: UInt16.self)))
+  }
 
   @inline(__always) init(keyRest: Int, valueRest: Int, template: Int) {
     bits = Self.flag | template &<< 11 | valueRest &<< 6 | keyRest
   }
 
-  @inline(__always) var keyRest: Int { bits & 63 }
-  @inline(__always) var valueRest: Int { bits &>> 6 & 31 }
-  @inline(__always) var template: Int { bits &>> 11 & 15 }
+  @inlinable @inline(__always) var keyRest: Int { bits & 63 }
+  @inlinable @inline(__always) var valueRest: Int { bits &>> 6 & 31 }
+  @inlinable @inline(__always) var template: Int { bits &>> 11 & 15 }
   /// The key bytes in the record.
-  @inline(__always) var keyTailCount: Int { max(0, keyRest &- Self.headCount) }
+  @inlinable @inline(__always) var keyTailCount: Int { max(0, keyRest &- Self.headCount) }
   @inline(__always) var byteCount: Int { Self.headerCount &+ keyTailCount &+ valueRest }
 }
 
 /// The start of several values of one length. The templates of a leaf differ in their first 8 bytes or in that length.
-struct ValueTemplate {
+@usableFromInline struct ValueTemplate {
   let start: UnsafeMutableRawPointer
 
-  static var byteCount: Int { 32 }
+  @inlinable static var byteCount: Int { 32 }
   static var countMin: Int { 8 }
-  static var countMax: Int { 30 }
+  @inlinable static var countMax: Int { 30 }
   static var perPageMax: Int { 15 }
 
   @inline(__always) var count: Int { Int(start.load(fromByteOffset: Self.countMax, as: UInt8.self)) }
@@ -128,42 +130,25 @@ extension Page {
     return Page.isShort(record) ? prefixCount &+ ShortRecord(at: record).keyRest : Page.keyCount(record)
   }
 
-  func shortValueCount(_ index: Int) -> Int {
-    let short = ShortRecord(at: record(index))
-    return short.valueRest + (short.template == 0 ? 0 : template(short.template).count)
+  @inline(__always) private func shortRecord(at index: Int) -> ShortRun.Record {
+    ShortRun.Record(page: base, prefixCount: prefixCount, slot: slot(index))
   }
+
+  func shortValueCount(_ index: Int) -> Int { shortRecord(at: index).valueCount }
 
   /// Assembles the key of a short record in a buffer of `ShortRecord.bufferCount` bytes.
   @inline(__always) func assembleKey(_ index: Int, in buffer: UnsafeMutableRawPointer) -> UnsafeRawBufferPointer {
-    let slot = slot(index)
-    let record = record(index)
-    let short = ShortRecord(at: record)
-    let skip = prefixCount
-    Page.copyStep(from: prefix, to: buffer)
-    buffer.storeBytes(of: slot.bigEndian, toByteOffset: skip, as: UInt64.self)
-    let tail = buffer + (skip &+ ShortRecord.headCount)
-    Page.copyStep(from: record + ShortRecord.headerCount, to: tail)
-    if short.keyTailCount > 32 { Page.copyStep(from: record + ShortRecord.headerCount + 32, to: tail + 32) }
-    return UnsafeRawBufferPointer(start: buffer, count: skip &+ short.keyRest)
+    let record = shortRecord(at: index)
+    record.copyKey(to: buffer)
+    return UnsafeRawBufferPointer(start: buffer, count: record.keyCount)
   }
 
   /// Assembles the value of a short record in a buffer of `ShortRecord.bufferCount` bytes.
   @inline(__always) func assembleValue(_ index: Int, in buffer: UnsafeMutableRawPointer) -> UnsafeRawBufferPointer {
-    let record = record(index)
-    let short = ShortRecord(at: record)
-    var skip = 0
-    if short.template != 0 {
-      let template = template(short.template)
-      skip = template.count
-      Page.copyStep(from: template.start, to: buffer)
-    }
-    Page.copyStep(from: record + (ShortRecord.headerCount &+ short.keyTailCount), to: buffer + skip)
-    return UnsafeRawBufferPointer(start: buffer, count: skip &+ short.valueRest)
-  }
-
-  /// Copies 32 bytes. The page's tail lets the copy start anywhere in a record.
-  @inline(__always) private static func copyStep(from source: UnsafeRawPointer, to target: UnsafeMutableRawPointer) {
-    target.copyMemory(from: source, byteCount: 32)
+    let record = shortRecord(at: index)
+    let count = record.valueCount
+    record.copyValue(to: buffer)
+    return UnsafeRawBufferPointer(start: buffer, count: count)
   }
 
   /// Returns a copy of the key of a record of either form.

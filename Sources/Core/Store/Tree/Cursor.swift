@@ -206,15 +206,35 @@ extension Cursor {
   package func run(forward: Bool, bound: UnsafeRawBufferPointer?) throws(PageMissing) -> LeafRun {
     let leaf = try leaf()
     let slot = steps[0].slot
-    let available = forward ? leaf.count - slot : slot + 1
-    var count = available
-    if let bound {
-      let boundary = leaf.find(bound).index
-      count = max(0, forward ? boundary - slot : slot + 1 - boundary)
-    }
+    let (count, available) = remainingRecords(of: leaf, forward: forward, bound: bound)
     if leaf.isCompact, count > 0 { return run(inCompact: leaf, forward: forward, wanted: count, available: available) }
     let stops = count < available
     return LeafRun(leaf, first: slot, count: count, isForward: forward, reachesBound: stops, stopsInLeaf: stops)
+  }
+
+  /// Returns the number of the leaf's records from the current one on: of those within the bound, and of all.
+  @inline(__always) private func remainingRecords(of leaf: Page, forward: Bool, bound: UnsafeRawBufferPointer?)
+    -> (wanted: Int, available: Int)
+  {
+    let slot = steps[0].slot
+    let available = forward ? leaf.count - slot : slot + 1
+    guard let bound else { return (available, available) }
+    let boundary = leaf.find(bound).index
+    return (max(0, forward ? boundary - slot : slot + 1 - boundary), available)
+  }
+
+  /// Like `run`, but expands nothing, and so reaches the bound or the end of the leaf. Returns nil unless the current record is short.
+  package func shortRun(forward: Bool, bound: UnsafeRawBufferPointer) throws(PageMissing) -> ShortRun? {
+    let leaf = try leaf()
+    guard leaf.isCompact, leaf.isShort(steps[0].slot) else { return nil }
+    let (count, available) = remainingRecords(of: leaf, forward: forward, bound: bound)
+    return ShortRun(leaf, first: steps[0].slot, count: count, isForward: forward, reachesBound: count < available)
+  }
+
+  /// Moves to a record of the run that starts at the current row.
+  package func move(to index: Int, in run: ShortRun) {
+    precondition(index >= 0 && index < run.count, "the run has the record")
+    steps[0].slot += run.isForward ? index : -index
   }
 
   /// Returns the first of the wanted records that have the same form: full ones in place, or short ones expanded.

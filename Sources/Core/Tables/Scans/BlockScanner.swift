@@ -91,6 +91,16 @@ struct BlockScanner {
   /// Copies the rows up to a bound, which is exclusive for a forward scan. Returns false if it has stopped before.
   private mutating func copyRows(to bound: UnsafeRawBufferPointer, _ isOnRow: inout Bool) throws(PageMissing) -> Bool {
     while isOnRow {
+      if !keepsHeaders, block.screen == nil, let run = try rows.shortRun(forward: isForward, bound: bound) {
+        let copied = block.appendShortRecords(of: run, visibleAt: visibleVersion)
+        if copied > 0 {
+          rows.move(to: copied - 1, in: run)
+          lastInLeaf = try rows.lastingKey()
+          isOnRow = try isForward ? rows.next() : rows.previous()
+        }
+        if copied == run.count, run.reachesBound { break }
+        if copied == run.count { continue }
+      }
       let run = try rows.run(forward: isForward, bound: bound)
       guard try copy(run) else { return false }
       isOnRow = try rows.skip(run)
@@ -164,7 +174,7 @@ struct BlockScanner {
     let newest = version.rawValue
     var index = first
     while index < run.count, block.hasSpace {
-      if !keepsHeaders, !block.keepsKeys {
+      if !keepsHeaders {
         index = block.appendPlainRows(of: run, from: index, visibleAt: version)
         guard index < run.count, block.hasSpace else { break }
       }

@@ -133,30 +133,101 @@ package final class RowBlock {
     count &+= 1
   }
 
-  /// Adds the rows of a run, without their keys, and returns the index of the first one that it has not added. It stops at anything
-  /// unusual: a row that is newer than `version`, is not in the leaf, has an origin, or reaches a limit or the end of a buffer.
-  /// The loop therefore makes no call, and keeps the block's state in registers.
+  /// Adds the rows of a run, and returns the index of the first one that it has not added. It stops at anything unusual: a row that is
+  /// newer than `version`, is not in the leaf, has an origin, or reaches a limit or the end of a buffer. The loop therefore makes no
+  /// call, and keeps the block's state in registers.
   @inline(never) func appendPlainRows(of run: LeafRun, from first: Int, visibleAt version: Timestamp) -> Int {
-    precondition(!keepsKeys, "the block needs no keys")
+    keepsKeys
+      ? appendPlainRows(of: run, from: first, visibleAt: version, withKeys: true)
+      : appendPlainRows(of: run, from: first, visibleAt: version, withKeys: false)
+  }
+
+  @inline(__always) private func appendPlainRows(
+    of run: LeafRun, from first: Int, visibleAt version: Timestamp, withKeys: Bool
+  ) -> Int {
     let run = run
     let newest = version.rawValue
     let base = base
     let bytesMax = min(arenaCapacity, limits.bytes)
     let end = first + min(run.count - first, min(capacity, limits.rows) - count)
+    let keyDistance = capacity
     var target = words + count
     var used = byteCount
     var index = first
     while index < end {
-      guard let value = run[index].value, value.count >= StoredValue.headerBytes, let start = value.baseAddress,
+      let (key, inline) = run[index]
+      guard let value = inline, value.count >= StoredValue.headerBytes, let start = value.baseAddress,
         StoredValue.version(value).rawValue <= newest, StoredValue.rowOffset(value) == StoredValue.headerBytes
       else { break }
       let length = value.count &- StoredValue.headerBytes
-      guard used &+ length < bytesMax else { break }
+      guard used &+ length &+ (withKeys ? key.count : 0) < bytesMax else { break }
       run.prefetchRecord(after: index)
+      if withKeys {
+        if let source = key.baseAddress { Self.copy(fromLeaf: source, to: base + used, count: key.count) }
+        target[keyDistance] = ByteSpan.word(offset: used, length: key.count)
+        used &+= key.count
+      }
       Self.copy(fromLeaf: start + StoredValue.headerBytes, to: base + used, count: length)
       target.pointee = ByteSpan.word(offset: used, length: length)
       target += 1
       used &+= length
+      index &+= 1
+    }
+    count += index - first
+    byteCount = used
+    return index
+  }
+
+  /// Assembles the first rows of a run in the arena, and returns their number. It stops at a full record, and at a row that is newer
+  /// than `version`, has an origin, exceeds a limit, or has only a part of its header in its template.
+  func appendShortRecords(of run: ShortRun, visibleAt version: Timestamp) -> Int {
+    var index = 0
+    while index < run.count, hasSpace, let record = run[index] {
+      if count == capacity { growWords() }
+      let bytes = (keepsKeys ? record.keyCount : 0) + record.valueCount + ShortRun.slackBytes
+      if bytes > arenaCapacity - byteCount { growArena(by: bytes) }
+      let next = fillBuffers(with: run, from: index, visibleAt: version)
+      guard next > index else { break }
+      index = next
+    }
+    return index
+  }
+
+  /// The loop of `appendShortRecords`, which also stops at the end of a buffer. Returns the index of the first row that it has not added.
+  @inline(never) private func fillBuffers(with run: ShortRun, from first: Int, visibleAt version: Timestamp) -> Int {
+    keepsKeys
+      ? fillBuffers(with: run, from: first, visibleAt: version, withKeys: true)
+      : fillBuffers(with: run, from: first, visibleAt: version, withKeys: false)
+  }
+
+  @inline(__always) private func fillBuffers(
+    with run: ShortRun, from first: Int, visibleAt version: Timestamp, withKeys: Bool
+  ) -> Int {
+    let run = run
+    let newest = version.rawValue
+    let base = base
+    let bytesMax = min(arenaCapacity - ShortRun.slackBytes, limits.bytes)
+    let end = first + min(run.count - first, min(capacity, limits.rows) - count)
+    let keyDistance = capacity
+    var target = words + count
+    var used = byteCount
+    var index = first
+    while index < end, let record = run[index] {
+      let header = record.valueStart
+      guard header.count >= StoredValue.headerBytes, StoredValue.version(header).rawValue <= newest,
+        StoredValue.rowOffset(header) == StoredValue.headerBytes
+      else { break }
+      let length = record.valueCount &- StoredValue.headerBytes
+      let offset = used &+ (withKeys ? record.keyCount : 0)
+      guard offset &+ length < bytesMax else { break }
+      if withKeys {
+        record.copyKey(to: base + used)
+        target[keyDistance] = ByteSpan.word(offset: used, length: record.keyCount)
+      }
+      record.copyValue(skipping: StoredValue.headerBytes, to: base + offset)
+      target.pointee = ByteSpan.word(offset: offset, length: length)
+      target += 1
+      used = offset &+ length
       index &+= 1
     }
     count += index - first
