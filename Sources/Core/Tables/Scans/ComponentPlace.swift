@@ -157,23 +157,25 @@ extension ComponentPlace {
   }
 
   /// Calls `body` with each row's position, the start of its first component, and the positive number of bytes from there on.
+  /// It omits the rows whose component is not found easily.
   @inline(__always) private func forEachFirstComponent(
     of rows: Range<Int>, in block: RowBlock, withNullAt cells: UnsafeMutablePointer<Int64>,
     _ body: (_ row: Int, _ start: UnsafeRawPointer, _ available: Int) -> Void
   ) {
-    let isInRowKey = isInRowKey
-    let keys = block.keys.dropFirst(rows.lowerBound)
-    let entries = block.rows.dropFirst(rows.lowerBound)
-    for row in 0..<rows.count where cells[row] == CellColumn.null {
-      var bytes = keys.bytes(at: row)
-      var skip = StateKey.rowPrefixBytes
-      if isInRowKey {
-        guard let rowKey = IndexEntry.rowKey(key: bytes, row: entries.bytes(at: row)) else { continue }
-        bytes = rowKey
-        skip = 0
+    precondition(rows.upperBound <= block.count, "the block has the rows")
+    let arena = block.arena
+    let keys = block.keys.dropFirst(rows.lowerBound).words
+    guard isInRowKey else {
+      for row in 0..<rows.count where cells[row] == CellColumn.null {
+        let available = ByteSpan.length(keys[row]) &- StateKey.rowPrefixBytes
+        if available > 0 { body(row, arena + (ByteSpan.offset(keys[row]) &+ StateKey.rowPrefixBytes), available) }
       }
-      guard skip < bytes.count, let start = bytes.baseAddress else { continue }
-      body(row, start + skip, bytes.count &- skip)
+      return
+    }
+    let entries = block.rows.dropFirst(rows.lowerBound).words
+    for row in 0..<rows.count where cells[row] == CellColumn.null {
+      guard let (start, end) = IndexEntry.shortRowKey(key: keys[row], row: entries[row], in: arena) else { continue }
+      body(row, arena + start, end &- start)
     }
   }
 

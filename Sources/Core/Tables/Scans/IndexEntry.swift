@@ -1,5 +1,6 @@
 import FSEncoding
 import FSSchema
+import FSVectors
 
 /// The parts of an entry of one of SQL's indexes (Docs/Internals/Formats-sql.md, "Index entries").
 ///
@@ -30,6 +31,26 @@ package enum IndexEntry {
     let count = Int(value[1])
     guard count > 0, count <= key.count - StateKey.rowPrefixBytes else { return nil }
     return key.rest(key.count - count)
+  }
+
+  /// Like `rowKey`, for a loop that makes no call. It takes words of a block's arena, and returns offsets in it. It also returns nil if
+  /// the reference has a size of several bytes.
+  @inline(__always) static func shortRowKey(key: Int64, row: Int64, in arena: UnsafeRawPointer)
+    -> (start: Int, end: Int)?
+  {
+    let rowStart = ByteSpan.offset(row)
+    let rowEnd = rowStart &+ ByteSpan.length(row)
+    let value = rowStart &+ KeyValueTable.valueOffset(flags: arena.load(fromByteOffset: rowStart, as: UInt8.self))
+    guard value &+ 2 <= rowEnd else { return nil }
+    let first = arena.load(fromByteOffset: value, as: UInt8.self)
+    guard first == suffixMark else {
+      let end = value &+ 1 &+ Int(first)
+      return first < 0x80 && end <= rowEnd ? (value &+ 1, end) : nil
+    }
+    let count = Int(arena.load(fromByteOffset: value &+ 1, as: UInt8.self))
+    guard count > 0, count &+ StateKey.rowPrefixBytes <= ByteSpan.length(key) else { return nil }
+    let end = ByteSpan.offset(key) &+ ByteSpan.length(key)
+    return (end &- count, end)
   }
 
   /// Returns what follows the reference. Throws if that is incomplete.
