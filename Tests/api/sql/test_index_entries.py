@@ -189,6 +189,10 @@ class IndexOnlyScans(unittest.TestCase):
                 self.assert_index_only(session, query, f"{table}_{column}")
                 self.assertEqual(
                     collections.Counter(self.raw_rows(session, query, is_binary)), collections.Counter((*row[:2], row[position]) for row in stored), query)
+                # The scan omits a column that only gives the order.
+                self.assertEqual(
+                    self.raw_rows(session, query.replace(f", {column} from", " from"), is_binary),
+                    [row[:2] for row in self.raw_rows(session, query, is_binary)], query)
             # A single entry is decoded without a block.
             for number in (1, 2, 4):
                 query = f"select n, p, e from {table} where n = {number}"

@@ -162,6 +162,21 @@ package struct ScanProgram: Equatable, Sendable {
     return measured.appending(opcode, measured.registerCount - 1, Self.constant(count))
   }
 
+  /// Returns the program with only the columns at some ascending positions. Returns nil if an instruction reads another column.
+  package func restricted(toColumns kept: [Int]) -> ScanProgram? {
+    precondition(grouping == nil, "no aggregate refers to a register")
+    func renumbered(_ register: Int) -> Int? {
+      register < columns.count ? kept.firstIndex(of: register) : register - columns.count + kept.count
+    }
+    var program = self
+    program.columns = kept.map { columns[$0] }
+    for (position, instruction) in instructions.enumerated() {
+      guard let left = renumbered(instruction.left), let right = renumbered(instruction.right) else { return nil }
+      program.instructions[position] = Instruction(instruction.opcode, left, right)
+    }
+    return program
+  }
+
   private static func constant(_ integer: Int) -> Value {
     Value(.integer, cell: withUnsafeBytes(of: Int64(integer).littleEndian) { Array($0) })
   }

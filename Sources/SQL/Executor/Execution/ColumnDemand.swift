@@ -1,5 +1,6 @@
 import FSSQLPlanner
 import FSSQLTypes
+import FSTables
 
 /// The columns that the consumers of a plan's node need. An operator that copies rows leaves out the others.
 ///
@@ -26,6 +27,23 @@ final class ColumnDemand {
 
   /// The columns that the node's inputs must return: those that it passes on, and those that it uses itself.
   private(set) lazy var ofInputs: Set<ColumnID>? = computeDemandOfInputs()
+
+  /// Returns the node's scan without the columns that only a sort needed, if the order of an index has replaced that sort. The scan
+  /// then returns what the sort would have returned. Partitions are merged by these columns, and so keep them.
+  @inline(never) func withoutOrderColumns(_ planned: Scan) -> Scan {
+    guard planned.isIndexOnly, planned.access.providesOrder, planned.partitions == nil, !planned.returnsStoredRow,
+      planned.pushdown?.aggregation == nil, let needed = ofOutput
+    else { return planned }
+    let kept = planned.positions.indices.filter { needed.contains(planned.columns[planned.positions[$0]]) }
+    guard kept.count < planned.positions.count else { return planned }
+    var scan = planned
+    scan.positions = kept.map { planned.positions[$0] }
+    guard let pushdown = planned.pushdown else { return scan }
+    guard let template = pushdown.template.restricted(toColumns: kept) else { return planned }
+    scan.pushdown = Pushdown(
+      conditions: pushdown.conditions, aggregation: nil, constants: pushdown.constants, template: template)
+    return scan
+  }
 
   private func computeDemandOfInputs() -> Set<ColumnID>? {
     switch source {

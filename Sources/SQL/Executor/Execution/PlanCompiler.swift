@@ -123,8 +123,9 @@ final class PlanCompiler {
   private func makeOperator(_ plan: Plan) throws -> Operator {
     switch plan.operation {
     case .values(let columns, let rows): return try ValuesOperator(columns, rows: rows, expressions(for: VectorSet([])))
-    case .scan(let scan):
-      if scan.returnsVersion { return try versioned(scan) }
+    case .scan(let planned):
+      if planned.returnsVersion { return try versioned(planned) }
+      let scan = demand.withoutOrderColumns(planned)
       let topN = topScans.removeValue(forKey: scan.keyColumn)
       if let tree = scan.partitions {
         return try PartitionScanOperator(scan, tree, .rows(topN, isReadToEnd: readsToEnd), within: fanOut, self)
