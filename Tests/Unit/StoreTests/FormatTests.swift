@@ -74,11 +74,15 @@ import Testing
     #expect(crc32c(raw) == 0x6d25_1a48)
   }
 
-  @Test func theSuperblockHasItsGoldenBytes() throws {
-    let superblock = Superblock(
+  private var goldenSuperblock: Superblock {
+    Superblock(
       epoch: Epoch(0x0A0B), identity: testIdentity, pageCount: 77, directoryHeight: 1,
       directoryRoot: PagePointer(page: PageID(6), checksum: 0x0102_0304, birth: Epoch(0x0A0B)), directoryRows: 3,
       directoryBytes: 144, bitmaps: [PagePointer(page: PageID(9), checksum: 0x0506_0708, birth: Epoch(0x0A0A))])
+  }
+
+  @Test func theSuperblockHasItsGoldenBytes() throws {
+    let superblock = goldenSuperblock
     let raw = superblock.encoded()
     #expect(
       hex(raw[0..<144]) == """
@@ -93,6 +97,16 @@ import Testing
         09000000080706050a0a000000000000
         """)
     #expect(raw[144...].allSatisfy { $0 == 0 })
+    #expect(try raw.withUnsafeBytes { try Superblock.decode($0) } == superblock)
+  }
+
+  /// Version 3 differs from version 2 only in its number and its checksum.
+  @Test func theSuperblockOfAFileWithCompactLeavesHasItsGoldenBytes() throws {
+    var superblock = goldenSuperblock
+    superblock.hasCompactLeaves = true
+    let raw = superblock.encoded()
+    #expect(hex(raw[0..<16]) == "46696c6553746f7203000000ccfc75c4")
+    #expect(raw[16...] == goldenSuperblock.encoded()[16...])
     #expect(try raw.withUnsafeBytes { try Superblock.decode($0) } == superblock)
   }
 
