@@ -10,8 +10,8 @@ import Testing
     numbers.map { Row(key: numbered($0), value: filled(valueCount, $0)) }
   }
 
-  private func empty(_ limits: StoreLimits = defaultLimits()) throws -> Harness {
-    let harness = try Harness(limits: limits)
+  private func empty(_ limits: StoreLimits = defaultLimits(), compacts: Bool = false) throws -> Harness {
+    let harness = try Harness(limits: limits, compacts: compacts)
     try harness.create()
     return harness
   }
@@ -151,11 +151,13 @@ import Testing
     try check(harness, all)
   }
 
-  @Test func aLoadResumesAfterACrashAtAnyStep() throws {
+  /// With `compacts`, the interrupted checkpoint has the file's first compact leaves, and so raises its version.
+  @Test(arguments: [false, true]) func aLoadResumesAfterACrashAtAnyStep(compacts: Bool) throws {
     var random = SeededRandom(seed: 11)
-    let all = rows(0..<3_000, valueCount: 700)
-    for stopAt in stride(from: 1, to: 80, by: scaled(20, long: 1)) {
-      let harness = try empty()
+    let all = compacts ? rows(0..<1_000) + (1_000..<3_000).map(smallRow) : rows(0..<3_000, valueCount: 700)
+    var recoveredCounts: Set<Int> = []
+    for stopAt in stride(from: 1, to: 200, by: compacts ? 1 : scaled(20, long: 1)) {
+      let harness = try empty(compacts: compacts)
       try harness.append(Array(all[..<1_000]))
       try harness.checkpoint()
       try harness.append(Array(all[1_000..<2_000]))
@@ -167,10 +169,16 @@ import Testing
       harness.disk.crash(&random)
       try harness.reopen()
       let there = try harness.rows()
-      #expect(there.count == 1_000 || there.count == 2_000)
+      recoveredCounts.insert(there.count)
+      #expect(harness.store.compactLeaves.areInUse == (compacts && there.count == 2_000))
+      #expect(harness.verify().findings == [])
       try harness.append(Array(all[there.count...]))
       try check(harness, all)
+      #expect((harness.verify().compactLeaves > 0) == compacts)
+      let wasInterrupted = left == 0
+      if !wasInterrupted { break }
     }
+    #expect(recoveredCounts == [1_000, 2_000])
   }
 
   /// Deletes in the same batch empty the last leaf, which then receives the appended rows.

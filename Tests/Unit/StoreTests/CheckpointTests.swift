@@ -179,8 +179,9 @@ import Testing
     #expect(verifyStore(&harness.disk, older).findings == [])
   }
 
-  @Test func aCrashAtAnyStepLeavesTheOldOrTheNewCheckpoint() throws {
-    let harness = try Harness()
+  /// With `compacts`, the interrupted checkpoint has the file's first compact leaves, and so raises its version.
+  @Test(arguments: [false, true]) func aCrashAtAnyStepLeavesTheOldOrTheNewCheckpoint(compacts: Bool) throws {
+    let harness = try Harness(compacts: compacts)
     try harness.create()
     for i in 0..<1_500 { try harness.put(numbered(i), filled(100, i)) }
     try harness.put(numbered(7), filled(70_000, 1))
@@ -188,29 +189,34 @@ import Testing
     for i in 0..<1_500 where i % 3 == 0 { try harness.put(numbered(i), filled(90, i)) }
     try harness.checkpoint()
     let old = try harness.rows()
-    for i in 0..<1_500 where i % 100 == 0 { try harness.delete(numbered(i)) }
-    for i in 0..<200 { try harness.put(numbered(5_000 + i), filled(300, i)) }
+    try changeBeforeCrash(harness, compacts: compacts)
     let new = try harness.rows()
     let start = harness.disk
     let effectCount = try harness.checkpoint().count
     var outcomes = (old: 0, new: 0)
     for stop in 0...effectCount {
       for seed in 0..<scaled(1, long: 3) {
-        let rows = try rowsAfterCrash(start, harness, stop: stop, seed: UInt64(stop * 10 + seed))
+        let recovered = try afterCrash(start, compacts: compacts, stop: stop, seed: UInt64(stop * 10 + seed))
+        let rows = try recovered.rows()
         #expect(rows == old || rows == new)
+        #expect(recovered.store.compactLeaves.areInUse == (compacts && rows == new))
         if rows == old { outcomes.old += 1 } else { outcomes.new += 1 }
       }
     }
     #expect(outcomes.old > 0 && outcomes.new > 0)
   }
 
-  /// Replays the same changes from `start`, crashes before effect number `stop` and reopens the store.
-  private func rowsAfterCrash(
-    _ start: VirtualDisk, _ done: Harness, stop: Int, seed: UInt64
-  ) throws -> [Row] {
-    let harness = try Harness(start)
+  private func changeBeforeCrash(_ harness: Harness, compacts: Bool) throws {
     for i in 0..<1_500 where i % 100 == 0 { try harness.delete(numbered(i)) }
     for i in 0..<200 { try harness.put(numbered(5_000 + i), filled(300, i)) }
+    guard compacts else { return }
+    for row in (6_000..<6_700).map(smallRow) { try harness.put(row.key, row.value) }
+  }
+
+  /// Replays the same changes from `start`, crashes before effect number `stop` and reopens the store.
+  private func afterCrash(_ start: VirtualDisk, compacts: Bool, stop: Int, seed: UInt64) throws -> Harness {
+    let harness = try Harness(start, compacts: compacts)
+    try changeBeforeCrash(harness, compacts: compacts)
     var random = SeededRandom(seed: seed)
     var left = stop
     try harness.checkpoint { effect in
@@ -225,7 +231,7 @@ import Testing
     try harness.reopen()
     let report = harness.verify()
     #expect(report.findings == [])
-    return try harness.rows()
+    return harness
   }
 
   @Test func eitherSuperblockAloneRecovers() throws {

@@ -20,6 +20,20 @@ import Testing
     return (harness, old, try harness.rows())
   }
 
+  /// Builds a file with a checkpoint of version 2, and a newer one of version 3 that has the first compact leaves.
+  private func fileWithBothVersions() throws -> (harness: Harness, old: [Row], new: [Row]) {
+    let harness = try Harness(compacts: true)
+    try harness.create()
+    for i in 0..<150 { try harness.put(numbered(i), filled(100, i)) }
+    try harness.checkpoint()
+    let old = try harness.rows()
+    for row in (150..<850).map(smallRow) { try harness.put(row.key, row.value) }
+    try harness.checkpoint()
+    #expect(harness.disk.page(PageID(0))[8] == 2)
+    #expect(harness.disk.page(PageID(1))[8] == 3)
+    return (harness, old, try harness.rows())
+  }
+
   /// Returns every page that the store loads to read all rows and to prepare a write.
   private func allReads(_ harness: Harness) throws -> [PageRead] {
     try harness.reopen()
@@ -72,8 +86,9 @@ import Testing
     }
   }
 
-  @Test func anyFlippedByteOfASuperblockGivesAnOlderCheckpointOrTheSame() throws {
-    let (harness, old, new) = try smallFile()
+  @Test(arguments: [false, true])
+  func anyFlippedByteOfASuperblockGivesAnOlderCheckpointOrTheSame(hasBothVersions: Bool) throws {
+    let (harness, old, new) = try hasBothVersions ? fileWithBothVersions() : smallFile()
     #expect(harness.store.durableEpoch == Epoch(3))
     for slot in 0..<2 {
       var bytes = harness.disk.page(PageID(UInt32(slot)))
@@ -86,12 +101,16 @@ import Testing
         bytes[offset] ^= mask
       }
     }
-    for offset in Array(0..<160) + stride(from: 160, to: 2 * pageBytes, by: 331) {
+    var offsets = Array(0..<160)
+    offsets += pageBytes..<pageBytes + 16  // the newer superblock's magic number, version and checksum
+    offsets += stride(from: 160, to: 2 * pageBytes, by: 331)
+    for offset in offsets {
       var disk = harness.disk
       disk.flip(offset, mask: 0x40)
       let store = try Harness.open(disk, limits: defaultLimits())
       #expect(store.durableEpoch == (offset < pageBytes ? Epoch(3) : Epoch(2)))
       #expect(store.damagedSuperblock != nil)
+      #expect(store.compactLeaves.areInUse == (hasBothVersions && offset < pageBytes))
       #expect(try Harness(disk).rows() == (offset < pageBytes ? new : old))
     }
   }
@@ -213,8 +232,8 @@ import Testing
   }
 
   /// Pages with correct checksums but arbitrary contents are either rejected or harmless.
-  @Test func craftedPagesNeverTrap() throws {
-    let harness = try smallFile().harness
+  @Test(arguments: [false, true]) func craftedPagesNeverTrap(hasCompactLeaves: Bool) throws {
+    let harness = try smallFile(hasCompactLeaves: hasCompactLeaves).harness
     let reads = try allReads(harness).filter { $0.missing.kind == .tree }
     var random = SeededRandom(seed: 11)
     var rejected = 0
@@ -241,7 +260,11 @@ import Testing
       } catch { return false }
       guard let base = raw.baseAddress else { return false }
       let page = Page(base)
-      for index in 0..<page.count { #expect(page.search(page.key(index), from: page.firstKeyed).index <= page.count) }
+      for index in 0..<page.count {
+        let position = page.copyOfKey(index).withUnsafeBytes { page.search($0, from: page.firstKeyed).index }
+        #expect(position <= page.count)
+        if page.isShort(index) { #expect(page.copyOfInlineValue(index).count == page.shortValueCount(index)) }
+      }
       return true
     }
   }

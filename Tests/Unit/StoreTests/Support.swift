@@ -459,6 +459,9 @@ func entry(_ n: Int, version: Int = 0) -> Row {
   return Row(key: [0x20, 0, 0, 0, 100] + number + filled(6, n), value: filled(14, version) + number.suffix(2))
 }
 
+/// Returns a row with a `numbered` key and the value of an `entry`. After any other rows, 700 consecutive ones make a leaf compact.
+func smallRow(_ n: Int) -> Row { Row(key: numbered(n), value: entry(n).value) }
+
 /// Returns pseudorandom bytes that depend on the seed and the position.
 func filled(_ count: Int, _ seed: Int) -> [UInt8] {
   [UInt8](unsafeUninitializedCapacity: count + 8) { buffer, used in
