@@ -3,7 +3,8 @@ import FSPrimitives
 @testable import FSStore
 
 /// A page file with two checkpoints: small rows across several leaves, long values in overflow pages, and an empty
-/// shard. Also records the rows at each checkpoint and the location of every pointer.
+/// shard. The newer checkpoint adds compact leaves, so the superblocks have versions 2 and 3. Also records the rows at each
+/// checkpoint and the location of every pointer.
 struct StoreImage: Sendable {
   struct Row: Equatable, Sendable {
     var key: [UInt8]
@@ -24,6 +25,9 @@ struct StoreImage: Sendable {
   let rows: [Epoch: [Row]]
   let pointers: [PointerPlace]
 
+  /// Returns the key of a row in a compact leaf. It follows the keys of the other rows.
+  static func entryKey(_ number: Int) -> [UInt8] { utf8("key-of-an-index-with-a-prefix-\(10_000 + number)") }
+
   private init() {
     do {
       var builder = try StoreBuilder()
@@ -33,7 +37,9 @@ struct StoreImage: Sendable {
       for number in 50..<90 { builder.delete(number) }
       builder.put(1001, count: 17_000)
       builder.put(3, count: 5000)
+      for number in 0..<450 { builder.putEntry(number) }
       let newer = builder.checkpoint()
+      require(builder.hasCompactLeaves, "the image has a compact leaf")
       file = builder.file
       rows = [older.epoch: older.rows, newer.epoch: newer.rows]
       pointers = PointerFinder.all(in: builder.file)
@@ -49,6 +55,7 @@ private struct StoreBuilder {
 
   init() throws(StoreError) {
     store = try file.open()
+    store.compactLeaves.isWanted = { _, _ in true }
     for shard in [StoreImage.shard, ShardID(9)] {
       change { () throws(PrepareFailure) in try store.prepareShard(shard) }
       store.createShard(shard)
@@ -56,6 +63,8 @@ private struct StoreBuilder {
     }
     store.endWrite()
   }
+
+  var hasCompactLeaves: Bool { store.compactLeaves.areInUse }
 
   private func change(_ prepare: () throws(PrepareFailure) -> Void) {
     do throws(PageDamage) { _ = try file.preparing(store, prepare) } catch {
@@ -66,8 +75,16 @@ private struct StoreBuilder {
   private func key(_ number: Int) -> [UInt8] { utf8("key-\(10_000 + number)") }
 
   mutating func put(_ number: Int, count: Int) {
-    let key = key(number)
-    let value = (0..<count).map { UInt8(truncatingIfNeeded: $0 &+ number) }
+    put(key(number), (0..<count).map { UInt8(truncatingIfNeeded: $0 &+ number) })
+  }
+
+  /// Puts a small row whose value starts with one of two templates.
+  mutating func putEntry(_ number: Int) {
+    let template = [UInt8](repeating: UInt8(number % 2), count: 30)
+    put(StoreImage.entryKey(number), template + [UInt8(number % 251), 9])
+  }
+
+  private mutating func put(_ key: [UInt8], _ value: [UInt8]) {
     model[key] = value
     key.withBytes { key in
       value.withBytes { value in
@@ -134,9 +151,10 @@ private struct PointerFinder {
     }
   }
 
-  /// Returns the offsets of a tree page's records.
+  /// Returns the offsets of a tree page's full records. Short records have no pointers.
   private func records(_ page: Int) -> [Int] {
-    (0..<Int(number(page, 16) & 0xFFFF)).map { Int(number(page, Page.headerCount + 8 * $0) & 0xFFFF) }
+    let all = (0..<Int(number(page, 16) & 0xFFFF)).map { Int(number(page, Page.headerCount + 8 * $0) & 0xFFFF) }
+    return all.filter { Int(number(page, $0)) & ShortRecord.flag == 0 }
   }
 
   private mutating func directoryRecord(_ page: Int, _ value: Int) {

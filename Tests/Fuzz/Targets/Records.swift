@@ -135,7 +135,7 @@ extension FuzzTarget {
       [0] + record.encoded(), [1] + boots.encoded().dropLast(4), [2] + initialVoters.encoded(),
       [3] + builder.finish(Timestamp(7)),
       [7] + hello.encoded(to: NodeID(2)).dropFirst(), [8] + peers.nextWrite.bytes.dropLast(4),
-    ] + replies.map { [4] + $0.encoded() } + SystemTables.all.map { [6] + $0.description.encoded() }
+    ] + (replies + surveyReplies).map { [4] + $0.encoded() } + SystemTables.all.map { [6] + $0.description.encoded() }
   }
 
   private static let replies: [CommandResult] = [
@@ -144,4 +144,18 @@ extension FuzzTarget {
     .tableDropped(TableID(100)), .tableRemoved(TableID(100)), .tableDropping, .closed, .held, .malformed, .nodeSet,
     .tooManyNodes, .released, .pinned(SnapshotPin(version: Timestamp(7), owner: "ada", since: 1, until: 2)),
   ]
+
+  private static var surveyReplies: [CommandResult] {
+    let id = TransactionID(begin: Timestamp(7), coordinator: NodeID(2), user: "ada")
+    let rows = KeyRange(lower: StateKey.rowPrefix(TableID(100)), upper: StateKey.rowsEnd(of: TableID(100)))
+    var size = RangeSize()
+    size.rows = 300
+    size.bytes = 20_000
+    size.leaves = 2
+    var sample = RowSample()
+    sample.keys = [StateKey.rowPrefix(TableID(100)) + [1], StateKey.rowPrefix(TableID(100)) + [2]]
+    sample.leaves = 2
+    let surveys: [RangeSurvey] = [.size(size), .sample(sample)]
+    return surveys.map { .transaction(id, .surveyed($0, covered: rows)) }
+  }
 }

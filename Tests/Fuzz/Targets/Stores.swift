@@ -53,14 +53,25 @@ extension FuzzTarget {
       guard report.isSound else { return }
       if superblock.epoch == store.durableEpoch { shards = report.shards.map(\.shard) }
     }
+    let isChangeable = !file.pages.contains(where: isCompactLeafWithOverlap)
+    store.compactLeaves.isWanted = { _, _ in true }
     do throws(PageDamage) {
       for shard in shards {
         let served = try served(shard, store, file)
         require(served == rows[store.durableEpoch]?[shard] ?? [], "a sound shard is served as it was verified")
-        try change(shard, store, file)
+        if isChangeable { try change(shard, store, file) }
       }
     } catch { fatalError("a sound file is damaged: \(error)") }
     checkCheckpoint(store, &file)
+  }
+
+  private static func isCompactLeafWithOverlap(_ bytes: [UInt8]) -> Bool {
+    bytes.withUnsafeBytes { raw in
+      guard let base = raw.baseAddress else { return false }
+      let page = Page(base)
+      guard page.kind == .tree, page.isCompact, page.treeProblem(pageCount: .max) == nil else { return false }
+      return page.hasOverlappingRecords
+    }
   }
 
   private static func checkCheckpoint(_ store: Store, _ file: inout PageFile) {
@@ -96,11 +107,12 @@ extension FuzzTarget {
     }
   }
 
-  /// Puts a few rows and deletes some.
+  /// Puts a few rows and deletes some, in plain and in compact leaves.
   private static func change(_ shard: ShardID, _ store: Store, _ file: PageFile) throws(PageDamage) {
-    for number in 0..<30 {
-      let key = utf8("key-\(10_000 + number * 7)")
-      let value = [UInt8](repeating: 1, count: 200)
+    for number in 0..<45 {
+      let isEntry = number >= 30
+      let key = isEntry ? StoreImage.entryKey((number - 30) * 31) : utf8("key-\(10_000 + number * 7)")
+      let value = [UInt8](repeating: 1, count: isEntry && number % 3 == 1 ? 32 : 200)
       try key.withBytes { key throws(PageDamage) in
         let isPrepared: Void? = try file.preparing(store) { () throws(PrepareFailure) in
           if number % 3 == 0 {
@@ -130,10 +142,11 @@ extension FuzzTarget {
 private struct EditedPages {
   private(set) var file = StoreImage.shared.file
 
-  /// The offset and width of each superblock and page field.
+  /// The offset and width of each superblock and page field. The last two are the lengths in a leaf's first template.
   static let places: [(Int, Int)] = [
     (0, 2), (2, 1), (3, 1), (4, 4), (8, 8), (16, 2), (18, 2), (20, 2), (22, 1), (24, 4), (32, 1), (64, 8), (72, 8),
-    (16, 8), (46, 2), (64, 4), (68, 4), (72, 4), (80, 8), (88, 8), (96, 8), (128, 4), (136, 8),
+    (16, 8), (46, 2), (64, 4), (68, 4), (72, 4), (80, 8), (88, 8), (96, 8), (128, 4), (136, 8), (23, 1), (8, 1),
+    (Page.contentEnd - 2, 1), (Page.contentEnd - 1, 1),
   ]
 
   mutating func apply(_ input: inout Input) {
