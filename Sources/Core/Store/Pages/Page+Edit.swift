@@ -182,10 +182,40 @@ extension Page {
     if isCompact {
       tidy.setRecords(to: 0..<count, of: self)
     } else {
-      for index in 0..<count { tidy.append(record(index)) }
-      tidy.finish()
+      tidy.setPlainRecords(toThoseOf: self)
     }
     take(tidy)
+  }
+
+  /// Copies all records of a plain page into this empty one. A full leaf does this whenever a record replaces a deleted one, so
+  /// adjacent records are copied together, and the slots keep their heads unless the prefix becomes longer.
+  private func setPlainRecords(toThoseOf source: Page) {
+    let total = source.count
+    var place = Page.contentEnd
+    var first = 0
+    while first < total {
+      var low = Int(source.slot(first) & 0xFFFF)
+      let high = low + Page.recordCount(source.base + low)
+      var end = first + 1
+      while end < total {
+        let next = Int(source.slot(end) & 0xFFFF)
+        guard next + Page.recordCount(source.base + next) == low else { break }
+        low = next
+        end += 1
+      }
+      let distance = place - high
+      place = low + distance
+      precondition(place >= Page.headerCount + total * Page.slotCount, "the records of a page fit into a page")
+      (base + place).copyMemory(from: source.base + low, byteCount: high - low)
+      for index in first..<end { setSlot(index, source.slot(index) &+ UInt64(truncatingIfNeeded: distance)) }
+      first = end
+    }
+    heap = place
+    count = total
+    guard total > firstKeyed else { return }
+    let lowest = key(firstKeyed)
+    setPrefix(lowest, count: sharedCount(lowest, key(total - 1), limit: Page.prefixMax))
+    if prefixCount != source.prefixCount { rebuildHeads() }
   }
 
   /// Initializes this page as an empty page with the header of `other`. The gap is not cleared.
