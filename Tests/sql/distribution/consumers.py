@@ -31,7 +31,9 @@ class Subscriber:
     """A PostgreSQL server that has plain tables, and subscribes to a publication without options."""
 
     # A subscriber that reports one of these gets its changes again. Any other error means that it has got a wrong one.
-    LOST_CONNECTION = re.compile("could not (connect|receive|send|start WAL streaming)|terminating logical replication worker")
+    # After a lost connection, PostgreSQL may start the next worker before the last one has released the subscriber's own origin.
+    LOST_CONNECTION = re.compile("could not (connect|receive|send|start WAL streaming)|terminating logical replication worker"
+                                 r"|replication origin with ID \d+ is already active")
 
     def __init__(self, site, has_faults, add_cleanup):
         self._site = site
