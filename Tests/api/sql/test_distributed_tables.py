@@ -166,6 +166,44 @@ class Rights(Case):
         self.sql.execute(f"truncate {leaves(self.sql, 'other.t')[0]}, other.t; drop table other.t")
         self.assertEqual(value(self.sql, "count(*) from pg_class where relnamespace = 'other'::regnamespace"), 0)
 
+    def create_table_of(self, role):
+        """Distributes `ROLE.t`. Its index fails unless the owner evaluates it."""
+        self.sql.execute(f"create role {role}; create schema {role} authorization {role}")
+        owner = self.acting_as(role)
+        owner.execute(f"set search_path = {role}")
+        owner.execute(ROWS + f""";
+            create function checked(v int) returns int immutable language plpgsql as $$ begin
+                if current_user <> '{role}' then raise 'evaluated as %', current_user; end if; return v; end $$;
+            create index on t (checked(v))""")
+        owner.execute(DISTRIBUTE)
+        return owner
+
+    def break_index(self, owner):
+        owner.execute("create or replace function checked(v int) returns int immutable language plpgsql as $$ begin raise 'broken'; end $$")
+
+    def test_a_table_of_another_owner_does_not_block_a_change_of_its_group(self):
+        self.sql.execute(ROWS)
+        self.sql.execute(DISTRIBUTE)
+        self.break_index(self.create_table_of("spoiler"))
+        before = leaves(self.sql, "spoiler.t")
+        for change in ("call fs_isolate('t', '7')", "call fs_split_group('t', 1)"):
+            (_, plan), = rows(self.sql, change)
+            self.assertIn('role "spoiler"', " ".join(plan["warnings"]), change)
+        self.assertEqual((len(leaves(self.sql)), leaves(self.sql, "spoiler.t")), (4, before))
+
+    def test_the_tables_of_another_owner_follow_into_the_same_groups_with_their_owners_rights(self):
+        self.sql.execute(ROWS)
+        self.sql.execute(DISTRIBUTE)
+        self.create_table_of("neighbour")
+        for table in ("t", "neighbour.t"):
+            self.sql.execute(f"call fs_split_group('{table}', 1)")
+            self.sql.execute(f"call fs_isolate('{table}', '7')")
+        names = leaves(self.sql)
+        self.assertEqual(leaves(self.sql, "neighbour.t"), [f"neighbour.{name}" for name in names])
+        for name in names:
+            placed = f"select count(*), count(distinct colocation_group) from fs_table_sharding where table_name = '{name}'"
+            self.assertEqual(rows(self.sql, placed), [(2, 1)], name)
+
     @marks.full
     def test_expiry_obeys_the_policies_and_statement_triggers_of_the_table(self):
         self.sql.execute("create role keeper; grant create on schema public to keeper")

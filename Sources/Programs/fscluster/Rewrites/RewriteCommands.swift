@@ -80,7 +80,7 @@ struct SplitGroupCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "split-group", abstract: "Divide one group of distributed tables in two while writers continue.",
     discussion: """
-      The partitions of all tables in the group are divided. `fscluster shards --groups` lists the groups.
+      All tables in the group that have the same owner as TABLE are divided. `fscluster shards --groups` lists the groups.
 
       Example, for the group "hash 3 of 12": fscluster split-group orders 3/12
       """)

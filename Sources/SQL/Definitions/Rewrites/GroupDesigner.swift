@@ -43,8 +43,11 @@ struct GroupDesigner {
       table, "table \"\(table.name)\" is not distributed by the hash of one column", state: .wrongObjectType)
   }
 
-  /// Returns the hash partitions with the same bound and the same group as `first`, which comes first. The role owns their tables.
-  private func partitions(besides first: TableDescriptor) throws -> [TableDescriptor] {
+  /// Returns the hash partitions with the same bound and the same group as `first`, which comes first.
+  ///
+  /// Their tables have the owner of `named`, also if the role is a superuser. Any role can put a table into the group, and could
+  /// otherwise make the job fail. A later job for another owner's tables has the same bounds, and so chooses the same groups.
+  private func partitions(besides first: TableDescriptor, of named: TableDescriptor) throws -> [TableDescriptor] {
     let sharding = first.sharding
     guard sharding.automaticGroup != nil || sharding.colocation != nil else { return [first] }
     var found = [first]
@@ -52,10 +55,12 @@ struct GroupDesigner {
       guard other.sharding.automaticGroup == sharding.automaticGroup, other.sharding.colocation == sharding.colocation,
         let root = catalog.stored.ancestors(of: other).first, try map(of: root) != nil
       else { continue }
-      if try design.isOwned(root) {
+      if root.owner == named.owner {
         found.append(other)
       } else {
-        design.warn("Tables of other owners stay in the old group.")
+        design.warn(
+          "The tables of role \"\(root.owner)\" stay in the old group. To move them too, repeat the command for one of them."
+        )
       }
     }
     return found
@@ -98,7 +103,7 @@ struct GroupDesigner {
         "table \"\(table.name)\" has no partition with modulus \(modulus) and remainder \(remainder)")
     }
     guard modulus <= Int32.max / 2 else { throw SQLError.invalidParameter("modulus \(modulus) cannot be doubled") }
-    for partition in try partitions(besides: first) {
+    for partition in try partitions(besides: first, of: table) {
       if let share = try share(partition) {
         try split(share, modulus: 2 * modulus, remainders: [remainder, remainder + modulus])
       }
@@ -193,7 +198,7 @@ struct GroupDesigner {
       throw SQLError.invalidParameter("table \"\(table.name)\" has no partition for the value \(text)")
     }
     var isNeeded = false
-    for partition in try partitions(besides: first) {
+    for partition in try partitions(besides: first, of: table) {
       guard let share = try share(partition) else { continue }
       guard let own = try self.value(text, ofType: type, in: share) else {
         design.warn(
