@@ -204,6 +204,15 @@ class Rights(Case):
             placed = f"select count(*), count(distinct colocation_group) from fs_table_sharding where table_name = '{name}'"
             self.assertEqual(rows(self.sql, placed), [(2, 1)], name)
 
+    def test_a_failed_copy_names_the_table_and_its_owner(self):
+        owner = self.create_table_of("careless")
+        owner.execute("create table sound (k int primary key)")
+        owner.execute("call fs_distribute('{sound:k}', groups => 2)")
+        self.break_index(owner)
+        error = self.fails("P0001", "call fs_split_group('careless.sound', 1)")
+        self.assertEqual(error.diag.message_primary, 'could not copy table "careless.t" of role "careless": broken')
+        self.assertIn("repeat the command", error.diag.message_hint)
+
     @marks.full
     def test_expiry_obeys_the_policies_and_statement_triggers_of_the_table(self):
         self.sql.execute("create role keeper; grant create on schema public to keeper")

@@ -65,6 +65,10 @@ package struct RewriteCopier {
     try transaction.lockDescriptors([source])
     try transaction.confirmCatalogAtSnapshot()
     let table = try table(source)
+    return try namingInErrors(table) { try copyPage(step, of: table, from: position) }
+  }
+
+  private func copyPage(_ step: BackfillPace.Step, of table: TableDescriptor, from position: Position?) throws -> Step {
     let layout = try transaction.layout(of: table)
     let start = position ?? Position()
     let copier = try MirrorCopier(from: table, session.statement)
@@ -97,6 +101,10 @@ package struct RewriteCopier {
   package func compare(_ source: OID, from position: Position?, rowsMax: Int) throws -> Step {
     try transaction.confirmCatalogAtSnapshot()
     let table = try table(source)
+    return try namingInErrors(table) { try comparePage(of: table, from: position, rowsMax: rowsMax) }
+  }
+
+  private func comparePage(of table: TableDescriptor, from position: Position?, rowsMax: Int) throws -> Step {
     let start = position ?? Position()
     let comparison = try MirrorComparison(of: table, session.statement)
     let parts = comparison.parts
@@ -120,6 +128,22 @@ package struct RewriteCopier {
       throw SQLError(.queryCanceled, "the table was dropped, or its rewrite was canceled")
     }
     return table
+  }
+
+  /// A job can have tables that its request does not name, and the error of an expression names no table.
+  private func namingInErrors(_ source: TableDescriptor, _ body: () throws -> Step) throws -> Step {
+    do { return try body() } catch var error as SQLError {
+      let catalog = transaction.catalog
+      let table = catalog.stored.logicalTable(of: source)
+      let schema = catalog.schema(table.schema)?.name ?? ""
+      error.message = "could not copy table \"\(schema).\(table.name)\" of role \"\(table.owner)\": \(error.message)"
+      if error.isRaised || error.concernsRow {
+        let advice =
+          "Correct the row, or the conversion, index or constraint that fails for it. Then repeat the command."
+        error.hint = error.hint.map { "\(advice) \($0)" } ?? advice
+      }
+      throw error
+    }
   }
 
   private func asOwner<Result>(of table: TableDescriptor, _ body: () throws -> Result) throws -> Result {

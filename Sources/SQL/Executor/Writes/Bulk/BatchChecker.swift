@@ -73,7 +73,7 @@ final class BatchChecker {
 
 extension SQLError {
   /// Whether the values of a row can be the cause. False for a cancellation, a conflict, or a lack of resources.
-  var concernsRow: Bool {
+  package var concernsRow: Bool {
     cause == nil && !["08", "40", "53", "55P03", "57", "58", "72"].contains { state.code.hasPrefix($0) }
   }
 }
