@@ -115,6 +115,17 @@ class Names(Case):
             self.assertEqual(errors(), before, change)
             writer.execute("begin; set constraints t_k_u_key deferred; insert into t values (1, 1, 1) on conflict on constraint t_pkey do nothing; commit")
 
+    def test_an_upsert_cannot_move_a_row_of_any_size(self):
+        self.sql.execute("""
+            create table t (k int primary key, v text); insert into t values (1, 'small');
+            insert into t select 2, string_agg(md5(n::text), '') from generate_series(1, 10000) n""")
+        self.sql.execute(DISTRIBUTE)
+        self.sql.execute("call fs_isolate('t', '7')")
+        for key in (1, 2):
+            self.fails("0A000", f"insert into t values ({key}) on conflict (k) do update set k = 7")
+            self.sql.execute(f"insert into t values ({key}) on conflict (k) do update set k = excluded.k")
+        self.assertEqual(rows(self.sql, "select k, length(v) from t order by k"), [(1, 5), (2, 320000)])
+
     def test_a_trigger_sees_the_table(self):
         self.sql.execute(ROWS + """;
             create table log (entry text);

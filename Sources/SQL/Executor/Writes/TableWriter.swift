@@ -437,6 +437,23 @@ package final class TableWriter {
     return { column, isKept in used.contains(column) || isKept && checked.contains(column) }
   }
 
+  /// Whether the new row of a change belongs to another partition. The change gets the large values that the partition key needs.
+  func leavesPartition(_ change: inout Change, checking constraints: ConstraintChecker, _ reader: LargeValueReader)
+    throws -> Bool
+  {
+    guard let partition = constraints.partition else { return false }
+    if let largeValues = change.largeValues {
+      func read(_ pointers: [ValuePointer]) throws -> [Datum] {
+        try reader.values(pointers, of: primary, from: .lockedRow, context.environment)
+      }
+      try largeValues.load(into: &change, with: read) { column, isKept in
+        isKept && partition.usedColumns.contains(column)
+      }
+    }
+    guard let new = change.new else { return false }
+    return try !partition.contains(new)
+  }
+
   /// Returns a change with those large values that the indexes, the foreign keys and the checks need, and checks its new row.
   package func prepare(_ original: Change, checking constraints: ConstraintChecker, _ reader: LargeValueReader) throws
     -> Change

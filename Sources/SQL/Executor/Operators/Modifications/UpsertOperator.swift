@@ -252,7 +252,7 @@ final class UpsertOperator: ModifyOperator {
       new = result
       change = try writer.change(key: key, stored: stored, from: old, to: new, context.writes)
     }
-    if replaced == nil, try constraints.partition?.contains(new) == false {
+    if try writer.leavesPartition(&change, checking: constraints, largeValues) {
       throw SQLError.unsupported("moving a row to another partition with ON CONFLICT DO UPDATE")
     }
     try policies?.check([new], .updated)
