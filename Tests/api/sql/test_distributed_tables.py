@@ -126,6 +126,17 @@ class Names(Case):
             self.sql.execute(f"insert into t values ({key}) on conflict (k) do update set k = excluded.k")
         self.assertEqual(rows(self.sql, "select k, length(v) from t order by k"), [(1, 5), (2, 320000)])
 
+    def test_reindex_runs_in_a_transaction_block_as_before(self):
+        self.sql.execute(ROWS + "; create unique index by_v on t (v, k); create table by_hand (k int) partition by hash (k)")
+        for change in LAYOUT_CHANGES:
+            self.sql.execute(change)
+            for end in ("rollback", "commit"):
+                self.sql.execute(f"begin; update t set v = v + 1; reindex table t; reindex index by_v; {end}")
+            self.assertEqual(value(self.sql, "count(*) from t where v > 0"), 20, change)
+        self.sql.execute("begin")
+        self.fails("25001", "reindex table by_hand")
+        self.sql.execute("rollback")
+
     def test_a_trigger_sees_the_table(self):
         self.sql.execute(ROWS + """;
             create table log (entry text);

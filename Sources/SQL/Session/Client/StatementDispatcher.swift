@@ -171,12 +171,16 @@ final class StatementDispatcher {
         try blocks.requireNoBlock("ALTER TABLE ... DETACH CONCURRENTLY")
       }
       if case .reindex(let object, _) = definition {
-        let relation: Relation? = try withCatalog(isCounted: false) { try session.names().find(object.name) }
-        switch relation {
-        case .table(let table)?, .index(_, let table)?:
-          if table.isPartitioned { try blocks.requireNoBlock("REINDEX of a partitioned relation") }
-        default: break
+        let isPartitionedByHand = try withCatalog(isCounted: false) { () throws -> Bool in
+          let names = try session.names()
+          let relation: Relation? = try names.find(object.name)
+          switch relation {
+          case .table(let table)?, .index(_, let table)?:
+            return table.isPartitioned && !names.catalog.stored.isDistributed(table)
+          default: return false
+          }
         }
+        if isPartitionedByHand { try blocks.requireNoBlock("REINDEX of a partitioned relation") }
       }
       if case .drop(_, _, _, _, isConcurrent: true) = definition {
         try blocks.requireNoBlock("DROP INDEX CONCURRENTLY")
