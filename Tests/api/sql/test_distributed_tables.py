@@ -150,6 +150,54 @@ class Names(Case):
         self.assertEqual(sorted(rows(self.sql, "table log")), [("ROW public t t",), ("STATEMENT public t t",), ("STATEMENT public t t",)])
 
 
+class Only(Case):
+    """ONLY does not leave out generated partitions."""
+
+    def setUp(self):
+        super().setUp()
+        self.sql.execute("create table t (k int, v int); insert into t select n, n from generate_series(1, 20) n")
+        for change in LAYOUT_CHANGES[:3]:
+            self.sql.execute(change)
+
+    def test_keys_and_constraints_are_enforced(self):
+        self.sql.execute("create table parent (id int primary key); insert into parent select generate_series(1, 20)")
+        cases = (("alter table only t add constraint c primary key (k)", "1, 2", "23505", "alter table only t drop constraint c"),
+                 ("alter table only t add constraint c unique (k)", "1, 2", "23505", "alter table only t drop constraint c"),
+                 ("create unique index c on only t (k)", "1, 2", "23505", "drop index c"),
+                 ("alter table only t add constraint c check (v > 0)", "21, 0", "23514", "alter table only t drop constraint c"),
+                 ("alter table only t add constraint c foreign key (v) references parent", "21, 21", "23503", "alter table only t drop constraint c"),
+                 ("alter table only t alter v set not null", "21, null", "23502", "alter table only t alter v drop not null"))
+        for change, row, state, undo in cases:
+            self.sql.execute(change)
+            self.assertEqual(value(self.sql, "count(*) from pg_index where not indisvalid"), 0, change)
+            self.fails(state, f"insert into t values ({row})")
+            self.sql.execute(undo)
+            self.sql.execute(f"begin; insert into t values ({row}); rollback")
+
+    def test_columns_change_in_all_partitions(self):
+        for action in "add w int default 2", "drop column v", "rename w to x", "alter x type bigint":
+            self.sql.execute(f"alter table only t {action}")
+        self.assertEqual(rows(self.sql, "select * from t order by k"), [(k, 2) for k in range(1, 21)])
+
+    def test_a_disabled_trigger_does_not_fire(self):
+        self.sql.execute("""
+            create function refuse() returns trigger language plpgsql as 'begin raise exception ''fired''; end';
+            create trigger g before insert on t for each row execute function refuse()""")
+        self.sql.execute("alter table only t disable trigger g")
+        self.sql.execute("insert into t values (21, 21)")
+        self.sql.execute("alter table only t enable trigger g")
+        self.fails("P0001", "insert into t values (22, 22)")
+
+    def test_truncate_and_lock_reach_the_partitions(self):
+        other = self.connect(self.name, node=2)
+        leaf = leaves(self.sql)[0]
+        with self.sql.transaction(), other.transaction(force_rollback=True):
+            self.sql.execute("lock table only t")
+            self.fails("55P03", f"lock table {leaf} nowait", other)
+        self.sql.execute("truncate only t")
+        self.assertEqual(value(self.sql, "count(*) from t"), 0)
+
+
 class Rights(Case):
     def test_a_partition_has_the_privileges_and_policies_of_its_table(self):
         self.sql.execute(ROWS + """;

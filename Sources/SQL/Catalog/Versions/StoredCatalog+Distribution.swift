@@ -1,3 +1,4 @@
+import FSSQLSyntax
 import FSSQLTypes
 
 // A distributed table is a partitioned table whose partitions are all *generated* (Docs/Decisions/0336). Users, triggers and consumers
@@ -17,6 +18,17 @@ extension StoredCatalog {
   package func isDistributed(_ table: TableDescriptor) -> Bool {
     guard table.isPartitioned, let first = (try? partitionMap(of: table.oid))?.partitions.first else { return false }
     return self.table(first.oid)?.isGeneratedPartition == true
+  }
+
+  /// Whether a table is distributed, and has no partition that was made by hand. It then accepts more of a plain table's statements.
+  package func hasOnlyGeneratedPartitions(_ table: TableDescriptor) -> Bool {
+    isDistributed(table) && descendants(of: table.oid).allSatisfy { $0.isGeneratedPartition }
+  }
+
+  /// Whether a statement that refers to `table` by this name leaves out the tables below it. ONLY does not leave out generated partitions,
+  /// because they are the table's own storage.
+  package func excludesChildren(of table: TableDescriptor, named name: Syntax.Name) -> Bool {
+    name.isOnly && !hasOnlyGeneratedPartitions(table)
   }
 
   /// Returns the descriptor from which to bind the triggers of a statement that changes `table` without passing through its logical table.

@@ -30,7 +30,7 @@ struct IndexEditor {
     }
     var index = try define(syntax, on: table, label: "idx")
     index.isValid = fills
-    if !fills, DistributionReaction(editor: editor).hasOnlyGeneratedPartitions(table) {
+    if !fills, editor.names.catalog.stored.hasOnlyGeneratedPartitions(table) {
       try editor.hierarchy.lockPartitions(below: table.oid)
       try addUnfilled(index, toAndBelow: table.oid)
       return (index.oid, table.oid)
@@ -40,7 +40,8 @@ struct IndexEditor {
         .featureNotSupported, "cannot create index on partitioned table \"\(table.name)\" concurrently",
         hint: "Create it concurrently on each partition, and then on the partitioned table.")
     }
-    try InheritedParts(editor).passingOn(changesOf: table.oid, isOnly: name.isOnly) {
+    let isOnly = editor.names.catalog.stored.excludesChildren(of: table, named: name)
+    try InheritedParts(editor).passingOn(changesOf: table.oid, isOnly: isOnly) {
       try add(index, to: &table, fills: fills)
       try editor.save(.table(table))
     }

@@ -58,7 +58,7 @@ struct ObjectEditor {
     case .constraint(let name): part = .check(name)
     case .whole: return
     }
-    let others = try Propagation(from: table.oid, isOnly: object.name.isOnly, editor).tablesBelow {
+    let others = try Propagation(from: table, named: object.name, editor).tablesBelow {
       ChangeScope.renaming(part, of: $0)
     }
     for oid in others {

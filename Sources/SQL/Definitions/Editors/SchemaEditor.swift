@@ -150,7 +150,7 @@ struct SchemaEditor {
       try ObjectEditor(locking(.besideWriters(removesStorage: false))).comment(on: object, text)
     case .drop(let kind, let names, let ifExists, let cascades, let isConcurrent):
       if isConcurrent, case .index(_, let table)? = try self.names.find(names[0]), table.isPartitioned,
-        !table.oid.isTemporary, !DistributionReaction(editor: self).hasOnlyGeneratedPartitions(table)
+        !table.oid.isTemporary, !self.names.catalog.stored.hasOnlyGeneratedPartitions(table)
       {
         throw SQLError(.featureNotSupported, "cannot drop partitioned index \"\(names[0].name)\" concurrently")
       }

@@ -24,7 +24,7 @@ struct TableAlteration {
     guard let table = try editor.lockTable(name, ifExists: ifExists) else { return }
     try editor.transaction.triggers.checkHasNoEvents(.table(table), command: "ALTER TABLE")
     for change in changes { try TypedTables.check(change, of: table) }
-    let propagation = Propagation(from: table.oid, isOnly: name.isOnly, editor)
+    let propagation = Propagation(from: table, named: name, editor)
     try TableAlteration(editor: editor, table: table, propagation: propagation).run(changes)
     let hints: [Syntax.HintChange] = changes.compactMap { if case .hint(let hint) = $0 { hint } else { nil } }
     try TableOptions.apply(hints, to: name, editor)

@@ -70,7 +70,11 @@ struct TableLocker {
     try editor.lock(
       relations.map { .object($0.identity.oid) }, SessionLock(mode.descriptorLock, waits: waits))
     // The partitions and inheritors are looked up only now, and need no privileges of their own.
-    let excluded: [OID] = zip(names, named).filter { $0.0.isOnly }.map { $0.1.identity.oid }
+    var excluded: [OID] = []
+    for case (let name, .table(let table)) in zip(names, named) {
+      let stored = editor.transaction.stored
+      if stored.excludesChildren(of: stored.table(table.oid) ?? table, named: name) { excluded.append(table.oid) }
+    }
     for case .table(let table) in relations where !excluded.contains(table.oid) {
       let stored = editor.transaction.stored
       let keys: [CatalogKey] = stored.tables(below: stored.table(table.oid) ?? table).map { .object($0.oid) }

@@ -53,11 +53,12 @@ struct TableTruncation {
       }
       if let error = editor.names.missingSchema(of: name) { throw error }
       let table = try editor.names.table(name)
-      guard !table.isPartitioned || !name.isOnly else {
+      let isOnly = editor.names.catalog.stored.excludesChildren(of: table, named: name)
+      guard !table.isPartitioned || !isOnly else {
         throw SQLError(.wrongObjectType, "cannot truncate only a partitioned table", hint: "Omit ONLY.")
       }
       // As with partitions, the privilege on the named table suffices.
-      let inheritors = try name.isOnly || table.isPartitioned ? [] : editor.hierarchy.lockTables(below: table.oid)
+      let inheritors = try isOnly || table.isPartitioned ? [] : editor.hierarchy.lockTables(below: table.oid)
       let known = Set(oids)
       oids += ([table] + inheritors).map { $0.oid }.filter { !known.contains($0) }
     }

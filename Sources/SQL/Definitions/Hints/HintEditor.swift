@@ -58,7 +58,7 @@ struct HintEditor {
       }
       switch (relation, change) {
       case (.table(let table), _):
-        try Propagation(from: table.oid, isOnly: object.name.isOnly, editor).run([.hint(change)]) {
+        try Propagation(from: table, named: object.name, editor).run([.hint(change)]) {
           try store(change, ofTable: $0)
         }
       case (.index(let index, var table), .parameters(let list)):
@@ -79,9 +79,7 @@ struct HintEditor {
     if case .parameters(let list) = change, list.hints.isEmpty { return }
     let catalog = editor.names.catalog.stored
     // PostgreSQL would not load the parameters of a partitioned table, so the leaves of a distributed one keep them.
-    if case .parameters = change, let table = catalog.table(oid),
-      DistributionReaction(editor: editor).hasOnlyGeneratedPartitions(table)
-    {
+    if case .parameters = change, let table = catalog.table(oid), catalog.hasOnlyGeneratedPartitions(table) {
       for leaf in try editor.hierarchy.lockPartitions(below: oid) where !leaf.isPartitioned {
         try editor.updateTable(leaf.oid) { try apply(change, to: &$0) }
       }

@@ -87,7 +87,7 @@ enum PartitionRequirements {
       throw SQLError(
         .wrongObjectType, "cannot use ONLY or NOT VALID for a foreign key of partitioned table \"\(table.name)\"",
         hint: catalog.isDistributed(table)
-          ? "The table is distributed. Omit ONLY and NOT VALID. Writers then wait until the rows are checked." : nil)
+          ? "The table is distributed. Omit NOT VALID. Writers then wait until the rows are checked." : nil)
     case .addIndexConstraint where table.isPartitioned:
       throw SQLError.unsupported(
         "ADD CONSTRAINT … USING INDEX on a partitioned table",

@@ -16,6 +16,11 @@ struct Propagation {
     self.isOnly = isOnly
   }
 
+  /// Starts at the table that a statement names.
+  init(from table: TableDescriptor, named name: Syntax.Name, _ editor: SchemaEditor) {
+    self.init(from: table.oid, isOnly: editor.names.catalog.stored.excludesChildren(of: table, named: name), editor)
+  }
+
   /// Calls `edit` for each table on which some actions of ALTER TABLE have to run. The actions are of one kind, and `edit` applies them
   /// together. The named table is the last, so its editor sees the others in their new form.
   ///

@@ -34,11 +34,6 @@ struct DistributionReaction: CatalogReaction {
     }
   }
 
-  /// Whether a table is distributed, and has no partition that was made by hand. It then accepts more of a plain table's statements.
-  func hasOnlyGeneratedPartitions(_ table: TableDescriptor) -> Bool {
-    catalog.isDistributed(table) && catalog.descendants(of: table.oid).allSatisfy { $0.isGeneratedPartition }
-  }
-
   private func check(_ new: TableDescriptor, formerly old: TableDescriptor) throws {
     if new.owner != old.owner || new.schema != old.schema { try editor.refreshNames() }
     guard let action = forbiddenAction(leadingTo: new, from: old) else { return }

@@ -46,7 +46,9 @@ struct ShardingEditor: TableOptionEditor {
     else { return }
     let regroups = lists.joined().contains { $0.shardingOption == .colocation }
     try alter(found, lists, regroups: regroups) { try editor.lockIndexableTable(name) }
-    guard regroups, found.isPartitioned, !name.isOnly else { return }
+    guard regroups, found.isPartitioned, !editor.names.catalog.stored.excludesChildren(of: found, named: name) else {
+      return
+    }
     // Each level follows the one above it, whose change `lockTable` makes visible.
     for oid in try editor.hierarchy.lockPartitions(below: found.oid).map(\.oid) {
       let partition = try editor.lockTable(oid)

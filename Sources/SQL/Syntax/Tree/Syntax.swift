@@ -10,7 +10,7 @@ package enum Syntax {
     package var location = -1
     /// Only for a new table.
     package var commitAction: CommitAction?
-    /// Whether ONLY precedes the name of a table, which excludes its partitions.
+    /// Whether ONLY precedes the name of a table. `StoredCatalog.excludesChildren(of:named:)` says whether that has an effect.
     package var isOnly = false
     /// Whether the name comes from a text, and was not made from the catalog. Only then does its schema need a privilege.
     package var isWritten = false
