@@ -188,6 +188,23 @@ class Only(Case):
         self.sql.execute("alter table only t enable trigger g")
         self.fails("P0001", "insert into t values (22, 22)")
 
+    def test_queries_and_writes_find_all_rows(self):
+        self.sql.execute("create view seen as select * from only t")
+        for statement in ("select from only t", "table seen", "update only t set v = 1", "update seen set v = 2",
+                          "merge into only t using generate_series(1, 20) n on k = n when matched then update set v = 3", "delete from only t"):
+            self.assertEqual(self.sql.execute(statement).rowcount, 20, statement)
+
+    def test_a_loaded_dump_has_each_row_once_and_an_ordinary_partitioned_table(self):
+        self.sql.execute("alter table only t add primary key (k)")
+        self.sql.execute("create view seen as select * from only t")
+        dump = postgres.run(self.cluster, "pg_dump", "--no-owner", self.name)
+        self.sql.execute(f"create database {self.name}_loaded")
+        server = psycopg.conninfo.make_conninfo(**postgres.settings(self.cluster, dbname=f"{self.name}_loaded"))
+        postgres.run(self.cluster, "psql", "-v", "ON_ERROR_STOP=1", "-d", server, data=dump)
+        loaded = self.connect(f"{self.name}_loaded")
+        self.assertEqual([value(loaded, f"count(*) from {source}") for source in ("t", "seen", "only t")], [20, 20, 0])
+        self.fails("23505", "insert into t values (1, 1)", loaded)
+
     def test_truncate_and_lock_reach_the_partitions(self):
         other = self.connect(self.name, node=2)
         leaf = leaves(self.sql)[0]

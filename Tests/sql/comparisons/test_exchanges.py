@@ -194,30 +194,12 @@ class Distributions(Case):
                 self.admin.execute(f"drop table if exists x cascade; {definition}")
                 self.assertIn(expected, self.obstacles("fs_distribute('{x:k}', groups => 2)"))
 
-    def test_a_stored_query_with_only_is_an_obstacle(self):
-        self.admin.execute("create table x (k int); create table other (k int); create view harmless as select from x, only other")
-        self.assertEqual(self.obstacles("fs_distribute('{x:k}', groups => 2)"), "")
-        self.admin.execute("""
-            create view plain as select k from only x;
-            create materialized view kept as select k from only /* comment */ (public.x);
-            create function emptied() returns void language sql begin atomic delete from only x; end;
-            create policy unlisted on other using (not exists (select from only x where x.k = other.k))""")
-        obstacles = self.obstacles("fs_distribute('{x:k}', groups => 2)")
-        for user in "view plain", "view kept", "function emptied()", 'policy "unlisted" of table "other"':
-            self.assertIn(f'{user} names table "x" with ONLY', obstacles)
-        self.assertNotIn("harmless", obstacles)
-
-    def test_a_stored_query_cannot_get_only_during_the_job(self):
-        self.admin.execute("create table x (k int); insert into x values (1); create table other (k int)")
+    def test_a_stored_query_with_only_keeps_its_rows(self):
+        self.admin.execute("create table x (k int); insert into x values (1), (2); create view older as select k from only x")
         job = self.hold("fs_distribute('{x:k}', groups => 2)")
-        self.other.execute("create view harmless as select x.k from x left join only other on true")
-        for statement in ("create view plain as select k from only x", "create or replace view harmless as select k from only x",
-                          "create materialized view kept as select k from only x",
-                          "create function emptied() returns void language sql begin atomic delete from only x; end",
-                          "create policy unlisted on other using (not exists (select from only x))"):
-            self.assertIn("with ONLY", self.fails(errors.ObjectInUse, statement, self.other).message_primary)
+        self.other.execute("create function counted() returns bigint language sql begin atomic select count(*) from only x; end")
         self.resume(job)
-        self.assertEqual(self.rows("table harmless"), [(1,)])
+        self.assertEqual(self.rows("select count(*), counted() from older"), [(2, 2)])
 
     def test_the_plan_warns_of_what_silently_finds_no_rows(self):
         self.admin.execute("create table x (k int, j json)")

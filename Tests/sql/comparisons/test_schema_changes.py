@@ -62,7 +62,7 @@ class OneSession(Case):
         outcome = self.testbed.run([*program, undo, rewrites.FINISH, steps.CHECK])
         self.assertEqual((outcome.difference and outcome.difference.describe(), outcome.uses), (None, set()))
         self.assert_finds("catalog of columns", widen.format("smallint"))
-        self.assert_finds("rows", hold, rewrites.FINISH, "select count(*) from only t1")
+        self.assert_finds("rows", hold, rewrites.FINISH, "select bool_or(tableoid = 't1'::regclass) from t1")
 
     def test_a_program_continues_after_an_explained_difference(self):
         refused = ["create table t2 (a numeric primary key)", "alter table t1 add foreign key (a) references t2"]

@@ -58,11 +58,11 @@ def obstacle_to_an_online_rewrite(difference):
 
 @rule(Remedy.OMIT_STEP)
 def stored_statement_that_names_the_physical_table(difference):
-    """In a distributed table, ONLY finds no rows, and `tableoid` is that of a partition."""
+    """In a distributed table, `tableoid` is that of a partition."""
     tables = "|".join(distributions(difference))
     if not tables or difference.aspect not in ("rows", "tag", "traces"):
         return False
-    return difference.history_has(rf"^(prepare|declare|create) .*(\bonly|tableoid.* from) (\w+\.)?({tables})\b")
+    return difference.history_has(rf"^(prepare|declare|create) .*tableoid.* from (only )?(\w+\.)?({tables})\b")
 
 
 def may_move_rows(difference):

@@ -1,6 +1,5 @@
 import FSSQLCatalog
 import FSSQLSession
-import FSSQLSyntax
 import FSSQLTypes
 
 /// Keeps the tables of an online rewrite as the job has found them (Docs/Internals/Online-rewrites.md).
@@ -31,34 +30,6 @@ struct RewriteReaction: CatalogReaction {
       }
     }
     for object in change.objects { try checkNewDependencies(of: object) }
-    for object in change.objects {
-      switch object.new {
-      case .view(let view)?: try checkUsesWithOnly(in: view.text, view.references)
-      case .routine(let routine)?: try checkUsesWithOnly(in: routine.source, routine.references)
-      default: break
-      }
-    }
-    for table in change.tables.compactMap({ $0.new }) {
-      if let view = table.definingView { try checkUsesWithOnly(in: view.text, view.references) }
-      for condition in table.rowSecurity.policies.flatMap({ $0.conditions }) {
-        try checkUsesWithOnly(in: condition.text, Array(condition.references.dropFirst()))
-      }
-    }
-  }
-
-  /// A stored query would find no rows with `ONLY` once the table is distributed. The plan has rejected the older ones. Throws 55006.
-  private func checkUsesWithOnly(in text: String, _ references: [ViewDescriptor.Reference]) throws {
-    var tokens: Tokens?
-    for reference in references {
-      guard let table = catalog.table(reference.oid), table.partitionOf == nil, let mark = table.rewrite,
-        mark.target?.key != nil
-      else { continue }
-      if tokens == nil { tokens = Tokens(Array(text.utf8)) }
-      guard tokens?.hasOnly(beforeNameAt: reference.location) == true else { continue }
-      throw SQLError(
-        .objectInUse, "cannot name table \"\(table.name)\" with ONLY, because job \(mark.job) is distributing it",
-        hint: "Omit ONLY, which finds no rows in a distributed table.")
-    }
   }
 
   /// Rejects a statement that only an owner can run before it waits for the table's writers and reads its rows. Throws 55006.

@@ -34,13 +34,12 @@ struct DistributionDesigner {
     _ = try editor.creationSchema(for: editor.qualifiedName(.table(table)))
     guard let key = try hashKey(of: table, by: name) else { return }
     try checkParts(of: table, becomingPartitionedBy: key, column)
-    try rejectUsesWithOnly(of: table)
     warnAboutPlacement(of: table, by: column)
     design.warn(
       "pg_dump --table writes no rows of a distributed table, and reports no error. Name its partitions too, as in --table 'orders*'."
     )
     design.warn(
-      "A statement that names a distributed table with ONLY finds no rows. Check the application and the bodies of functions."
+      "A dump loads a distributed table as an ordinary partitioned one, in which ONLY finds no rows. Check the application and the bodies of functions."
     )
     design.addStep(
       "Distribute \(design.sqlName(of: table)) by the hash of \(Quoting.identifier(name)) over \(groups) \(groups == 1 ? "group" : "groups")."
@@ -107,35 +106,6 @@ struct DistributionDesigner {
       design.reject(
         table, "table \"\(table.name)\" has disabled foreign keys",
         remedy: "ALTER TABLE \(design.sqlName(of: table)) ENABLE TRIGGER ALL")
-    }
-  }
-
-  /// `ONLY` finds no rows in a partitioned table, so a stored query that has it would silently change its result.
-  private func rejectUsesWithOnly(of table: TableDescriptor) throws {
-    func check(_ text: String, _ references: [ViewDescriptor.Reference], of user: @autoclosure () -> String) throws {
-      let uses = references.filter { $0.oid == table.oid }
-      guard !uses.isEmpty else { return }
-      try editor.statement.checkInterrupt()
-      let tokens = Tokens(Array(text.utf8))
-      guard uses.contains(where: { tokens.hasOnly(beforeNameAt: $0.location) }) else { return }
-      design.reject(
-        table, "\(user()) names table \"\(table.name)\" with ONLY, and would find no rows",
-        advice: "Define it without ONLY.")
-    }
-    for view in catalog.views(using: table.oid) {
-      try check(view.text, view.references, of: editor.names.describe(object: view.oid))
-    }
-    for user in catalog.objects(using: table.oid) {
-      guard let routine = catalog.routine(user) else { continue }
-      try check(routine.source, routine.references, of: editor.names.describe(object: user))
-    }
-    for secured in catalog.stored.securedTables {
-      for policy in secured.rowSecurity.policies {
-        for condition in policy.conditions {
-          let inSubqueries = Array(condition.references.dropFirst())
-          try check(condition.text, inSubqueries, of: "policy \"\(policy.name)\" of table \"\(secured.name)\"")
-        }
-      }
     }
   }
 

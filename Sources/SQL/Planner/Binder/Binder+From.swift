@@ -118,7 +118,7 @@ extension Binder {
   ) throws -> BoundSource {
     var source = original
     var outputs = source.visible
-    if name.isOnly { source.ranges[0].scan?.partitions?.excludesPartitions = true }
+    source.ranges[0].scan?.partitions?.applyOnly(of: name)
     source.ranges[0].rowFields = outputs
     source.ranges[0].relation = relation.identity.oid
     if let frozen = reference?.columns {

@@ -26,7 +26,7 @@ extension Binder {
     if target.isBaseView { change.viewEvent = syntax.event }
     change.viewChecks = target.checks
     change.partitions = scan.partitions
-    if syntax.table.isOnly, !target.isThroughView { scan.partitions?.excludesPartitions = true }
+    if !target.isThroughView { scan.partitions?.applyOnly(of: syntax.table) }
     var input: Plan
     var privileges = Privileges.insert
     var used = [Expression]()

@@ -43,7 +43,7 @@ struct MergeBinder {
       of: try binder.target(
         relation, isOnly: syntax.table.isOnly, for: event, alias: syntax.alias, in: scope, isRead: true),
       at: syntax.table.location)
-    if syntax.table.isOnly, !target.isThroughView { target.scan.partitions?.excludesPartitions = true }
+    if !target.isThroughView { target.scan.partitions?.applyOnly(of: syntax.table) }
     guard let source = try binder.bind(syntax.from, in: scope) else { preconditionFailure("MERGE has a source") }
     let alias = target.source.ranges[0].alias
     guard !source.ranges.contains(where: { $0.alias == alias }) else {

@@ -25,8 +25,8 @@ package final class PartitionTree {
   package let columns: [ColumnID]
   /// The column with the OID of each row's partition.
   package let tableOID: ColumnID
-  /// Set by ONLY. A scan then finds no rows.
-  package internal(set) var excludesPartitions = false
+  /// Set by ONLY, unless the table is distributed. A scan then finds no rows.
+  package private(set) var excludesPartitions = false
   /// For a modification: whether a partition has a BEFORE trigger for its rows, the ids of the root's columns in SET, and whether
   /// ON CONFLICT names its arbiters.
   private(set) var interceptsRows = false
@@ -59,6 +59,11 @@ package final class PartitionTree {
       }
     }
     statementColumns = binder.columns
+  }
+
+  /// Leaves out the partitions if the name by which the statement reaches the table says so.
+  func applyOnly(of name: Syntax.Name) {
+    if catalog.excludesChildren(of: root.table, named: name) { excludesPartitions = true }
   }
 
   /// All tables that can have rows, before any pruning.

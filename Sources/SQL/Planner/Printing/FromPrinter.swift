@@ -90,7 +90,10 @@ struct FromPrinter {
       return addRange(to: item)
     }
     let isHidden = withQueries.contains { $0.name == relation.identity.name }
-    item.text = (name.isOnly ? "ONLY " : "") + printer.binder.names.displayName(relation, isQualified: isHidden)
+    // A dump loads a distributed table as an ordinary partitioned one, in which ONLY would find no rows.
+    let catalog = printer.binder.names.catalog.stored
+    let isOnly: Bool = relation.asTable.map { catalog.excludesChildren(of: $0, named: name) } ?? name.isOnly
+    item.text = (isOnly ? "ONLY " : "") + printer.binder.names.displayName(relation, isQualified: isHidden)
     let current = relation.columns
     try addColumns(
       current.map { Output(name: $0.name, value: Expression(.null, type: $0.type, modifier: $0.modifier)) }, to: item)

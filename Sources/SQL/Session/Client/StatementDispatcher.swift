@@ -409,7 +409,7 @@ final class StatementDispatcher {
         var query = inner
         if let table, let name = copy.source {
           let columns = try table.copiedColumns(copy.sourceColumns).map { $0.name }
-          // ONLY leaves out the tables that inherit, but would find no rows in a distributed table.
+          // ONLY leaves out the tables that inherit.
           query = Syntax.Copy.query(of: columns, from: name, isOnly: table.hasChildren)
         }
         return (try execute(statement.inner(query), [], rowsWanted: Batch.sizeMax), table)

@@ -77,12 +77,6 @@ package struct Tokens {
     return location..<list[hasEscapeClause ? first + 2 : first].range.upperBound
   }
 
-  /// Whether the name of a table that starts at this offset is written as `ONLY name` or `ONLY (name)`.
-  package func hasOnly(beforeNameAt location: Int) -> Bool {
-    guard let name = position(at: location) else { return false }
-    return list[..<name].last { $0.kind != PG_QUERY__TOKEN__ASCII_40 }?.kind == PG_QUERY__TOKEN__ONLY
-  }
-
   /// Returns the bytes of the name that starts at this offset.
   package func rangeOfName(at location: Int) -> Range<Int>? {
     list.firstIndex { $0.range.lowerBound == location }.map { location..<list[end(ofNameAt: $0) - 1].range.upperBound }
