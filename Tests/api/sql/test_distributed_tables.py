@@ -215,6 +215,29 @@ class Only(Case):
         self.assertEqual(value(self.sql, "count(*) from t"), 0)
 
 
+class Hints(Case):
+    def setUp(self):
+        super().setUp()
+        self.sql.execute("create table t (k int primary key, v serial, up int references t); create unique index wide on t (k, v)")
+        for change in LAYOUT_CHANGES[:3]:
+            self.sql.execute(change)
+
+    def in_all_partitions(self, expression):
+        return rows(self.sql, f"select distinct {expression} from pg_partition_tree('t') join pg_class c on c.oid = relid")
+
+    def test_the_replica_identity_reaches_the_partitions(self):
+        identity = "relreplident::text, (select sum(indnatts) from pg_index where indrelid = c.oid and indisreplident)"
+        for clause, expected in ("full", ("f", None)), ("using index wide", ("i", 2)), ("nothing", ("n", None)), ("default", ("d", None)):
+            self.sql.execute(f"alter table t replica identity {clause}")
+            self.assertEqual(self.in_all_partitions(identity), [expected], clause)
+
+    def test_the_table_becomes_unlogged_with_its_partitions_and_sequences(self):
+        for clause, letter in ("unlogged", "u"), ("logged", "p"):
+            self.sql.execute(f"alter table t set {clause}")
+            self.assertEqual(self.in_all_partitions("relpersistence::text"), [(letter,)], clause)
+            self.assertEqual(value(self.sql, "relpersistence::text from pg_class where relname = 't_v_seq'"), letter, clause)
+
+
 class Rights(Case):
     def test_a_partition_has_the_privileges_and_policies_of_its_table(self):
         self.sql.execute(ROWS + """;

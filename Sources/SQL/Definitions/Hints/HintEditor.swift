@@ -86,6 +86,27 @@ struct HintEditor {
       return
     }
     try editor.updateTable(oid) { try apply(change, to: &$0) }
+    switch change {
+    case .replicaIdentity: try copy(.replicaIdentity, toGeneratedPartitionsOf: oid)
+    case .setLogged: try copy(.persistence, toGeneratedPartitionsOf: oid)
+    case .parameters, .cluster, .columnParameters, .columnProperty: break
+    }
+  }
+
+  /// Gives the partitions of a distributed table a property as the table and its indexes have it, like the partitions of a new distribution.
+  private func copy(_ property: StorageHints.Property, toGeneratedPartitionsOf oid: OID) throws {
+    let table = try editor.lockTable(oid)
+    guard editor.names.catalog.stored.hasOnlyGeneratedPartitions(table) else { return }
+    let marked = table.allIndexes.first { $0.hints?[property] != nil }
+    for partition in try editor.hierarchy.lockPartitions(below: oid) {
+      let own: OID? = marked.flatMap { editor.names.catalog.stored.index(of: partition, inheriting: $0.oid)?.oid }
+      try editor.updateTable(partition.oid) { changed in
+        StorageHints.set(property, to: table.hints?[property], in: &changed.hints)
+        for index in changed.allIndexes {
+          changed.updateIndex(index.oid) { StorageHints.set(property, to: index.oid == own ? "t" : nil, in: &$0.hints) }
+        }
+      }
+    }
   }
 
   private func apply(_ change: Syntax.HintChange, to table: inout TableDescriptor) throws {
@@ -192,10 +213,12 @@ struct HintEditor {
     }
     // A foreign key to a partitioned table refers to each partition.
     for (child, _) in ([table] + catalog.stored.ancestors(of: table)).flatMap(catalog.references(to:)) {
-      try checkReference(from: child, to: changed)
+      try checkReference(from: catalog.stored.logicalTable(of: child), to: changed)
     }
-    // As in PostgreSQL 15, a partitioned table keeps the persistence with which it was created.
-    guard !table.isPartitioned || editor.createsUnloggedTable else { return }
+    // As in PostgreSQL 15, an ordinary partitioned table keeps the persistence with which it was created.
+    guard !table.isPartitioned || editor.createsUnloggedTable || catalog.stored.hasOnlyGeneratedPartitions(table) else {
+      return
+    }
     table = changed
     for sequence in catalog.sequences(ownedBy: table.oid) { try setLogged(isLogged, ofSequence: sequence.oid) }
   }
