@@ -137,9 +137,14 @@ class Generator:
             return []
 
     def _rewrite_online(self):
-        """Adds jobs. The steps between them change no definition, which would fail during a job."""
+        """Adds jobs. A definition cannot change during a job, but a distributed table gets statements with ONLY between its jobs."""
         choose = self._choose
-        for position, step in enumerate(self._draw_jobs(rewrites.alter, rewrites.alter, rewrites.write_anew, rewrites.distribute)):
+        jobs = self._draw_jobs(rewrites.alter, rewrites.alter, rewrites.write_anew, rewrites.distribute)
+        for position, step in enumerate(jobs):
+            # Only a distribution has a further job after its first one.
+            if position and jobs[position - 1] == rewrites.FINISH:
+                for _ in range(self._random.randint(1, 3)):
+                    self._add(lambda: functools.partial(rewrites.statement_with_only, distribution=jobs[0]))
             for _ in range(self._random.randint(1, 3) if position else 0):
                 if choose.chance(0.25, "transactions"):
                     self._transaction(ONLY_ROWS, self._random.randint(2, 4))

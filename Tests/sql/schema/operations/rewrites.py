@@ -9,10 +9,11 @@ import re
 from .. import steps
 from ..catalog import unqualified
 from ..choices import Inapplicable, listed
+from . import constraints
 
 NOTHING = "do $$ begin end $$"
 FINISH = f"{NOTHING} /*job {steps.FINISH_JOB}*/"
-PHYSICAL_TABLE = r"\b(only|tableoid)\b"
+PHYSICAL_TABLE = r"\btableoid\b"
 # The changes of a type that keep every value.
 WIDER_TYPES = {"smallint": "integer", "integer": "bigint", "bigint": "numeric", "character varying": "text"}
 
@@ -85,3 +86,25 @@ def distribute(choose):
     if choose.family(column.type) == "integer" and choose.chance(0.3):
         made += [call("fs_isolate", f"'{name}', '{choose.one(1, 2, 3)}', {pace(choose)}"), FINISH]
     return made + [call("fs_undistribute", f"'{{{name}}}', {pace(choose)}"), FINISH]
+
+
+def statement_with_only(choose, distribution):
+    """Returns a statement with ONLY for the table of the step `distribution`. Its keys have the distribution column, which stays."""
+    name, column_name = re.search(r"fs_distribute\('\{([^:]+):(\w+)", distribution).groups()
+    table = choose.relation("r", lambda table: name_of(table) == name)
+    column = choose.pick(table.named([column_name]))
+    others = [other for other in table.columns if other.name != column_name]
+    key = [column, *choose.random.sample(others, min(len(others), choose.one(0, 1)))]
+    alter_only = f"alter table only {name}"
+    return choose.one(
+        lambda: f"{alter_only} add {constraints.unique(choose, key)}",
+        lambda: f"{alter_only} add primary key ({listed(key)})",
+        lambda: f"create unique index on only {name} ({listed(key)})",
+        lambda: f"{alter_only} add check ({choose.predicate(table.columns, mostly_true=True)})",
+        lambda: f"{alter_only} add {constraints.foreign_key(choose, table.columns)}",
+        lambda: f"{alter_only} alter column {choose.pick(table.columns).name} set not null",
+        lambda: f"{alter_only} drop column {choose.pick(others).name}",
+        lambda: f"{alter_only} {choose.one('disable', 'disable', 'enable')} trigger {choose.pick(table.triggers)}",
+        lambda: f"truncate only {name}",
+        lambda: f"select count(*) from only {name}",
+        lambda: f"delete from only {name}{choose.where(table)}")()
