@@ -289,6 +289,8 @@ class Rights(Case):
         return owner
 
     def break_index(self, owner):
+        # The final check of the cluster would report the index.
+        self.addCleanup(owner.execute, "drop table t")
         owner.execute("create or replace function checked(v int) returns int immutable language plpgsql as $$ begin raise 'broken'; end $$")
 
     def test_a_table_of_another_owner_does_not_block_a_change_of_its_group(self):
