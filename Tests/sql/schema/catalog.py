@@ -1,7 +1,7 @@
 """The objects that exist at one point of a program, as PostgreSQL reports them. Names are qualified where necessary."""
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 # In a program with several sessions, this column of every table records the statements that wrote the row (ledger.py).
 TRAIL = "trail"
@@ -9,11 +9,14 @@ TRAIL = "trail"
 
 @dataclass
 class Column:
+    """`serial_sequences` gives the type of each sequence that the column owns, other than that of an identity."""
+
     name: str
     type: str
     is_required: bool = False
     is_generated: bool = False
     is_identity: bool = False
+    serial_sequences: dict = field(default_factory=dict)
 
 
 @dataclass

@@ -16,7 +16,11 @@ begin
         'columns', array(
           select json_build_object(
             'name', attname, 'type', format_type(atttypid, atttypmod), 'is_required', attnotnull and not atthasdef and attidentity = '',
-            'is_generated', attgenerated <> '', 'is_identity', attidentity <> '')
+            'is_generated', attgenerated <> '', 'is_identity', attidentity <> '',
+            'serial_sequences', (
+              select coalesce(json_object_agg(seqrelid::regclass::text, seqtypid::regtype::text order by seqrelid), '{}')
+              from pg_depend join pg_sequence on classid = 'pg_class'::regclass and objid = seqrelid
+              where refclassid = 'pg_class'::regclass and refobjid = c.oid and refobjsubid = attnum and deptype = 'a'))
           from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped order by attnum),
         'constraints', array(
           select json_build_object(

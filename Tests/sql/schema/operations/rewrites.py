@@ -16,6 +16,7 @@ FINISH = f"{NOTHING} /*job {steps.FINISH_JOB}*/"
 PHYSICAL_TABLE = r"\btableoid\b"
 # The changes of a type that keep every value.
 WIDER_TYPES = {"smallint": "integer", "integer": "bigint", "bigint": "numeric", "character varying": "text"}
+INTEGER_BYTES = {"smallint": 2, "integer": 4, "bigint": 8}
 
 
 def call(procedure, arguments, equivalent=NOTHING):
@@ -58,7 +59,9 @@ def alteration(choose, table):
     new = WIDER_TYPES.get(column.type.partition("(")[0], "text") if choose.chance(0.6) else choose.one("smallint", "text", "varchar(3)", "numeric(4,1)")
     using = choose.maybe(f" using {column.name} % 2", 0.2) if choose.family(column.type) == "integer" else ""
     action = f"alter column {column.name} type {new}{using}"
-    return action, action
+    # Unlike ALTER TABLE, it widens the sequence of a serial column.
+    narrow = [name for name, old in column.serial_sequences.items() if new != column.type and INTEGER_BYTES[old] < INTEGER_BYTES.get(new, 0)]
+    return action, "; ".join([action, *(f"alter sequence {name} as {new}" for name in narrow)])
 
 
 def alter(choose):
