@@ -33,7 +33,7 @@ struct CheckpointPace: Equatable {
     var logBytes: UInt64
     var dirtyPages: Int
     var dirtyPagesMax: Int
-    /// The dirty pages that are not copies of older ones.
+    /// The dirty pages that are not copies of older ones. As in `CheckpointPolicy`, a moved page counts twice.
     var newPages = 0
   }
 

@@ -12,6 +12,9 @@ import FSStore
 ///
 /// The higher limits never apply beyond `recoveryPagesMax`. The one for pages also ends when reads or other lanes need the frames.
 ///
+/// A *moved* page is a new one that takes the place of a freed one, as when the intents of a load become rows. It counts twice, because the
+/// file holds both until two more checkpoints have finished.
+///
 /// Invariant: the limit for pages is below twice `Store.dirtyPagesMax`, to which `CheckpointPace` holds dirty and frozen pages together.
 /// Reads and reservations therefore have the same quarter of the cache under either limit.
 struct CheckpointPolicy {
@@ -45,16 +48,22 @@ struct CheckpointPolicy {
   ///   - seat: The node's place among the voters. It is evaluated only if a checkpoint is nearly due.
   @inline(__always) mutating func need(logBytes: UInt64, _ cache: CacheUsage, seat: () -> VoterSeat?) -> Need {
     let divisor = isFirst ? 8 : 1
-    guard logBytes >= logBytesUsual / UInt64(divisor) || cache.dirtyPages > cache.dirtyPagesMax / 8 * 7 / divisor else {
+    let pages = cache.dirtyPages + Self.movedPages(cache)
+    guard logBytes >= logBytesUsual / UInt64(divisor) || pages > cache.dirtyPagesMax / 8 * 7 / divisor else {
       return .notDue
     }
-    return needNearLimit(logBytes: logBytes, cache, seat: seat())
+    return needNearLimit(logBytes: logBytes, pages: pages, cache, seat: seat())
   }
 
-  private mutating func needNearLimit(logBytes: UInt64, _ cache: CacheUsage, seat: VoterSeat?) -> Need {
+  /// Returns the number of moved pages, less the rewritten ones, which an earlier checkpoint would write more often.
+  @inline(__always) static func movedPages(_ cache: CacheUsage) -> Int {
+    max(0, min(cache.newPages, cache.freedPages - cache.rewrittenPages) - cache.rewrittenPages)
+  }
+
+  private mutating func needNearLimit(logBytes: UInt64, pages: Int, _ cache: CacheUsage, seat: VoterSeat?) -> Need {
     if framesTakenAtExcess == nil, cache.dirtyPages > cache.dirtyPagesMax { framesTakenAtExcess = cache.framesTaken }
     let pagesLimit = dirtyPagesLimit(cache)
-    guard cache.dirtyPages <= pagesLimit else { return .urgent }
+    guard pages <= pagesLimit else { return .urgent }
     guard logBytes > 0 else { return .notDue }
     // One usual interval is the time to wait for a turn.
     if logBytes >= logBytesUsual, logBytes - logBytesUsual >= logBytesToShare(cache) { return .urgent }
@@ -64,7 +73,7 @@ struct CheckpointPolicy {
     let (part, parts) = isFirst ? (seat.number + 1, seat.voters) : (1, 1)
     let isLogDue = logBytes >= logLimit / UInt64(parts) * UInt64(part)
     // For pages, the last eighth is the time to wait.
-    let arePagesDue = cache.dirtyPages > pagesLimit / 8 * 7 / parts * part
+    let arePagesDue = pages > pagesLimit / 8 * 7 / parts * part
     return isLogDue || arePagesDue ? .due : .notDue
   }
 

@@ -314,7 +314,7 @@ package final class Checkpointer {
     let cache = store.cacheUsage
     let facts = CheckpointPace.Facts(
       now: lane.now, logBytes: journal.statistics.bytesWritten, dirtyPages: cache.dirtyPages,
-      dirtyPagesMax: cache.dirtyPagesMax, newPages: cache.dirtyPages - cache.rewrittenPages)
+      dirtyPagesMax: cache.dirtyPagesMax, newPages: cache.newPages + CheckpointPolicy.movedPages(cache))
     if replicaSet.readySet.withSnapshotWork.contains(where: \.snapshotAwaitsCheckpoint) {
       pace.noteAwaited(facts, lane.settings.limits)
       checkpoint.pace = pace

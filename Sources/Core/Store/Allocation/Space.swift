@@ -209,6 +209,9 @@ extension Space {
     if pins.last?.epoch == epoch { pins[pins.count - 1].trees += 1 } else { pins.append(Pin(epoch: epoch)) }
   }
 
+  /// The number of pages that became pending free in the current epoch.
+  var freedCurrentCount: Int { freedCurrent.count }
+
   var hasPinnedTrees: Bool { !pins.isEmpty }
 
   private mutating func freeUnlessPinned(_ freed: FreedPage) {

@@ -2,8 +2,10 @@
 package struct CacheUsage: Equatable, Sendable {
   /// Pages changed since the last freeze.
   package var dirtyPages: Int
-  /// The dirty pages that are copies of older ones. The others are new.
+  /// The dirty pages that are copies of older ones.
   package var rewrittenPages: Int
+  /// Pages of earlier checkpoints that have been freed since the last freeze, including the originals of the rewritten ones.
+  package var freedPages: Int
   /// See `Store.dirtyPagesMax` and `Store.usableFrames`.
   package var dirtyPagesMax: Int
   package var usableFrames: Int
@@ -13,22 +15,27 @@ package struct CacheUsage: Equatable, Sendable {
   package var sharesFrames: Bool
 
   package init(
-    dirtyPages: Int, rewrittenPages: Int, dirtyPagesMax: Int, usableFrames: Int, framesTaken: Int, sharesFrames: Bool
+    dirtyPages: Int, rewrittenPages: Int, freedPages: Int, dirtyPagesMax: Int, usableFrames: Int, framesTaken: Int,
+    sharesFrames: Bool
   ) {
     self.dirtyPages = dirtyPages
     self.rewrittenPages = rewrittenPages
+    self.freedPages = freedPages
     self.dirtyPagesMax = dirtyPagesMax
     self.usableFrames = usableFrames
     self.framesTaken = framesTaken
     self.sharesFrames = sharesFrames
   }
+
+  /// The dirty pages that are not copies of older ones.
+  @inline(__always) package var newPages: Int { dirtyPages - rewrittenPages }
 }
 
 extension Store {
   @inline(__always) package var cacheUsage: CacheUsage {
     CacheUsage(
-      dirtyPages: dirtyCount, rewrittenPages: state.pointee.rewrittenCount, dirtyPagesMax: dirtyPagesMax,
-      usableFrames: usableFrames, framesTaken: state.pointee.framesTaken,
+      dirtyPages: dirtyCount, rewrittenPages: state.pointee.rewrittenCount, freedPages: space.pointee.freedCurrentCount,
+      dirtyPagesMax: dirtyPagesMax, usableFrames: usableFrames, framesTaken: state.pointee.framesTaken,
       sharesFrames: frames.pointee.framesMax != limits.framesMax)
   }
 }

@@ -11,7 +11,8 @@ import Testing
   private struct Subject {
     var policy: CheckpointPolicy
     var cache = CacheUsage(
-      dirtyPages: 0, rewrittenPages: 0, dirtyPagesMax: 900, usableFrames: 2_400, framesTaken: 0, sharesFrames: false)
+      dirtyPages: 0, rewrittenPages: 0, freedPages: 0, dirtyPagesMax: 900, usableFrames: 2_400, framesTaken: 0,
+      sharesFrames: false)
     var seat: VoterSeat?
 
     init(logLimit: UInt64 = 1 << 30, frames: Int = 2_400) {
@@ -23,7 +24,10 @@ import Testing
       cache.dirtyPagesMax = frames * 3 / 8
     }
 
-    mutating func need(new: Int = 0, rewritten: Int = 0, logMebibytes: UInt64 = 1) -> CheckpointPolicy.Need {
+    mutating func need(new: Int = 0, rewritten: Int = 0, removed: Int = 0, logMebibytes: UInt64 = 1)
+      -> CheckpointPolicy.Need
+    {
+      cache.freedPages = rewritten + removed
       cache.dirtyPages = new + rewritten
       cache.rewrittenPages = rewritten
       let seat = seat
@@ -38,6 +42,15 @@ import Testing
       lane.need(new: 901, rewritten: 500), lane.need(rewritten: 1_600), lane.need(new: 1, rewritten: 1_600),
     ]
     #expect(needs == [.notDue, .urgent, .notDue, .urgent, .notDue, .urgent])
+  }
+
+  @Test func movedPagesCountTwiceUnlessAsManyAreRewritten() {
+    var lane = Subject()
+    let needs = [
+      lane.need(new: 450, removed: 450), lane.need(new: 451, removed: 451), lane.need(new: 10, removed: 100_000),
+      lane.need(new: 900, rewritten: 500, removed: 500),
+    ]
+    #expect(needs == [.notDue, .urgent, .notDue, .notDue])
   }
 
   @Test func readsThatMissTheCacheEndTheHigherLimitForOneInterval() {
