@@ -142,7 +142,8 @@ class Case(unittest.TestCase):
             [FSCLUSTER, *arguments, *place], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120,
             env=os.environ | release, cwd=site and site.cluster.directory)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
-        return done.stdout + done.stderr
+        # A slow command reports its progress, which is no part of the JSON.
+        return done.stdout if "--json" in arguments and code == 0 else done.stdout + done.stderr
 
     @contextlib.contextmanager
     def previous_release(self):
