@@ -436,6 +436,11 @@ package final class SnapshotReceiver {
   private func reject(_ replica: Replica, _ why: InvalidSnapshotError) {
     guard let rejected = replica.receiving.incoming else { return }
     lane.store.endWrite()
+    // Ranges from different positions of the log can contradict each other, for example if a row has moved to another key.
+    if let salvage = rejected.salvage, salvage.borrowed.contains(where: { $0.point != replica.point }) {
+      replica.receiving.abort()
+      return lane.effects.notices.append(.salvage(replica.shard, .mismatched))
+    }
     replica.receiving.rejected = (rejected.from, rejected.id)
     peerSet.send(.snapshot(replica.shard, .gone(id: rejected.id)), to: rejected.from)
     lane.statistics.snapshotsRejected += 1
