@@ -18,8 +18,8 @@ def slow(test):
 class Partitions(ClusterCase):
     def setUp(self):
         super().setUp()
-        # Only a redirect makes the client fetch a map again.
-        self.enterContext(unittest.mock.patch("filestore._routes.MAP_LIFETIME", 1e6))
+        # Only a redirect makes the client fetch a map again, and it does so at once instead of during a later step.
+        self.enterContext(unittest.mock.patch.multiple("filestore._routes", MAP_LIFETIME=1e6, SUSPECT_MAP_LIFETIME=0))
         self.sql = self.connect(attempt_timeout=WAIT_TIMEOUT).sql
 
     def spread(self, name, first):
