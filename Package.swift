@@ -131,6 +131,9 @@ let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collect
 let histogram = Target.Dependency.product(name: "Histogram", package: "hdrhistogram-swift")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 
+/// Where Cluster/lib/libpg-query provides the parser.
+let parser = Context.packageDirectory + "/.build/libpg-query"
+
 /// The modules that a program needs in order to create an `SQLEngine` and its services.
 let sqlEngine: [Target.Dependency] = [
   "FSSQL", "FSSQLDefinitions", "FSSQLDecoding", "FSSQLProcedural", "FSSQLSystemCatalog",
@@ -170,7 +173,12 @@ let package = Package(
     systemLibrary("FSCCrypt", pkgConfig: "libcrypt", debian: "libcrypt-dev"),
     systemLibrary("FSCLibpq", pkgConfig: "libpq", debian: "libpq-dev"),
     .systemLibrary(name: "FSCStemmer", path: folder("FSCStemmer")),
-    .systemLibrary(name: "FSCPgQuery", path: folder("FSCPgQuery")),
+    .target(
+      name: "FSCPgQuery", path: folder("FSCPgQuery"), cSettings: [.unsafeFlags(["-I\(parser)/include"])],
+      linkerSettings: [
+        .linkedLibrary(":libpg_query-17.a"),
+        .unsafeFlags(["get_packed_size", "pack"].flatMap { ["-Xlinker", "--wrap=pg_query__parse_result__\($0)"] }),
+      ]),
     target("FSPrimitives", ["FSCLinux"]),
     target("FSEncoding", []),
     target("FSYAML", ["FSCYaml"]),
@@ -432,8 +440,7 @@ for target in package.targets {
   target.dependencies += indirect.sorted().map { .byName(name: $0) }
 }
 
-// Cluster/lib/libpg-query provides the parser. Every module above it needs the headers, in order to import the others.
-let parser = Context.packageDirectory + "/.build/libpg-query"
+// Every module above the parser needs its headers, in order to import the others.
 for target in package.targets where directDependencies(of: target).contains("FSCPgQuery") {
   target.swiftSettings?.append(.unsafeFlags(["-Xcc", "-I\(parser)/include"]))
   target.linkerSettings = (target.linkerSettings ?? []) + [.unsafeFlags(["-L\(parser)/lib"])]

@@ -43,18 +43,23 @@ import Testing
     #expect(String(utf8: text) == "<unknown>")
   }
 
-  @Test func theCacheAgreesWithTheScanner() {
+  /// The plan cache keeps one summary for each shape.
+  @Test func textsOfOneShapeHaveOneSummary() {
     let texts = [
       "select 1, 'a'", "select 22, 'b'", "select a1", "select a2", "select \"a 1\"", "select \"a 2\"", "select $1",
       "select $2", "select \"'\", a, \"'\"", "select \"'\", b, \"'\"", "select E'\\'', a, E'\\''",
       "select E'\\'', b, E'\\''",
       "select /*'*/ a /*'*/", "select /*'*/ b /*'*/", "select $$'$$, a, $$'$$", "select $$'$$, b, $$'$$",
       "select --'\na --'", "select --'\nb --'", "select é1", "select é2",
-    ].map { Array($0.utf8)[...] }
-    let normalizer = StatementNormalizer()
-    let summaries = onSessionThread { texts.map(normalizer.summary) }
-    #expect(summaries.map(\.text) == onSessionThread { texts.map { String(utf8: StatementNormalizer.normalize($0)) } })
-    #expect(summaries[0] === summaries[1])
+    ].map { Array($0.utf8) }
+    let normalized = onSessionThread { texts.map { StatementNormalizer.normalize($0[...]) } }
+    let shapes = texts.map { StatementShape($0)?.bytes }
+    #expect(shapes[0] == shapes[1])
+    for first in texts.indices {
+      for second in texts.indices where shapes[first] == shapes[second] {
+        #expect(normalized[first] == normalized[second])
+      }
+    }
   }
 }
 

@@ -37,7 +37,6 @@ package final class StatementMonitor: Sendable {
 
   package let usage = UsageStatistics()
   package let transactions = TransactionRegistry()
-  package let normalizer = StatementNormalizer()
   let tenants = SessionMutex(TenantSample())
   private let statistics = SessionMutex(StatementStatistics())
   private let slowLog = SessionMutex(SlowLog())

@@ -315,7 +315,7 @@ package final class PreparedStatement {
   package func summary(_ node: NodeClient) -> StatementSummary {
     if let cachedSummary { return cachedSummary }
     if hasLongText { node.leaveLane() }
-    let summary = engine.monitor.normalizer.summary(of: text[range])
+    let summary = StatementSummary(normalized: StatementNormalizer.normalize(text[range]))
     cachedSummary = summary
     return summary
   }

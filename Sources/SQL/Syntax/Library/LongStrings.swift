@@ -102,11 +102,7 @@ package struct LongStrings {
   func restore(in tree: ParseTree) throws {
     guard !constants.isEmpty else { return }
     var repeatedBytes = -byteCount
-    try tree.walk(strings: { string in
-      guard let restored = try restored(string, &repeatedBytes) else { return }
-      free(string)
-      string = restored.assumingMemoryBound(to: CChar.self)
-    })
+    try tree.replaceStrings { try restored($0, &repeatedBytes)?.assumingMemoryBound(to: CChar.self) }
   }
 
   /// Returns a string from `malloc`, or nil if there is no marker. A constant that continues on another line has several parts.

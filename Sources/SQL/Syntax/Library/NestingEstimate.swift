@@ -26,8 +26,36 @@ struct NestingEstimate {
     mutating func separate() { (deepest, operators, innermost) = (max(deepest, operators + innermost), 0, 0) }
   }
 
+  /// The words that matter here.
+  private enum Word {
+    /// The prefix of a string with escapes, of a bit string, and of a string with Unicode escapes.
+    case escapePrefix, bitPrefix, unicodePrefix
+    case chain, between, and, separator, `case`, end
+    /// A keyword that can wrap the expression before or after it.
+    case nesting
+    case other
+
+    private static let known: [(text: StaticString, word: Word)] = [
+      ("e", .escapePrefix), ("b", .bitPrefix), ("x", .bitPrefix), ("u", .unicodePrefix), ("union", .chain),
+      ("intersect", .chain), ("except", .chain), ("join", .chain), ("between", .between), ("and", .and),
+      ("or", .separator), ("when", .separator), ("then", .separator), ("else", .separator), ("case", .case),
+      ("end", .end), ("not", .nesting), ("is", .nesting), ("isnull", .nesting), ("notnull", .nesting), ("in", .nesting),
+      ("like", .nesting), ("ilike", .nesting), ("similar", .nesting), ("collate", .nesting), ("at", .nesting),
+      ("operator", .nesting), ("overlaps", .nesting),
+    ]
+
+    init(_ bytes: UnsafeRawBufferPointer) {
+      let match = Self.known.first { text, _ in
+        text.utf8CodeUnitCount == bytes.count && bytes.indices.allSatisfy { bytes[$0].lowercased == text.utf8Start[$0] }
+      }
+      self = match?.word ?? .other
+    }
+  }
+
   private var scanner: TextScanner
-  private var levels = [Level()]
+  private var current = Level()
+  /// The levels around `current`, from the outside in.
+  private var enclosing: [Level] = []
   private(set) var depth = 0
   private(set) var longStrings: [LongStrings.Constant] = []
   private var longStringBytes = 0
@@ -43,11 +71,6 @@ struct NestingEstimate {
   /// With runs up to this length, the lookahead is proportional to the text.
   private static let shortRunMax = 32
 
-  /// The keywords that can wrap the expression before or after them.
-  private static let nesting: Set<String> = [
-    "not", "is", "isnull", "notnull", "in", "like", "ilike", "similar", "collate", "at", "operator", "overlaps",
-  ]
-
   /// Returns whether the library would take too long to scan a text, which may have any length and depth.
   static func isSlowToScan(_ text: [UInt8]) -> Bool {
     guard text.count >= SQLLimits.depthMax else { return false }
@@ -58,7 +81,7 @@ struct NestingEstimate {
     estimate.scanner = TextScanner(text)
     while !estimate.scanner.isAtEnd {
       estimate.takeToken()
-      if estimate.levels.count > SQLLimits.depthMax { estimate.endStatement() }
+      if estimate.enclosing.count >= SQLLimits.depthMax { estimate.endStatement() }
     }
     return estimate.isSlowToScan
   }
@@ -89,7 +112,7 @@ struct NestingEstimate {
 
   init(_ text: [UInt8]) {
     scanner = TextScanner(text)
-    while !scanner.isAtEnd, levels.count <= SQLLimits.depthMax,
+    while !scanner.isAtEnd, enclosing.count < SQLLimits.depthMax,
       scanner.offset - longStringBytes <= SQLLimits.queryBytesMax
     {
       takeToken()
@@ -97,68 +120,72 @@ struct NestingEstimate {
     endStatement()
   }
 
-  private var current: Level {
-    get { levels[levels.count - 1] }
-    set { levels[levels.count - 1] = newValue }
-  }
+  private mutating func open(_ level: Level) { enclosing.append(exchange(&current, with: level)) }
 
   private mutating func close() {
-    guard levels.count > 1 else { return }
-    let closed = levels.removeLast().depth
+    guard let outer = enclosing.popLast() else { return }
+    let closed = exchange(&current, with: outer).depth
     current.innermost = max(current.innermost, closed)
   }
 
   private mutating func endStatement() {
-    while levels.count > 1 { close() }
+    while !enclosing.isEmpty { close() }
     depth = max(depth, current.depth)
-    levels = [Level()]
+    current = Level()
   }
 
   private mutating func takeToken() {
     let byte = scanner.next
+    if byte.isSpace || byte.isDigit {
+      scanner.offset += 1
+      if byte.isDigit { followsDot = false }
+      return
+    }
     let isComment = byte.is("-") && scanner.peek(1).is("-") || byte.is("/") && scanner.peek(1).is("*")
-    defer { if !byte.isSpace, !isComment { followsDot = byte.is(".") } }
+    defer { if !isComment { followsDot = byte.is(".") } }
     if byte.isLetter || byte.is("_") || byte >= 0x80 { return takeWord() }
     scanner.offset += 1
     switch byte {
-    case "(", "[": levels.append(Level())
+    case "(", "[": open(Level())
     case ")", "]": close()
     case ",": current.separate()
-    case ";": if levels.count == 1 { endStatement() }
+    case ";": if enclosing.isEmpty { endStatement() }
     case "'": skipString()
     case "\"": skipQuoted(byte)
     case "$": skipDollarQuoted()
     case "-" where scanner.next.is("-"): _ = scanner.take { $0 != 10 && $0 != 13 }
     case "/" where scanner.next.is("*"): skipComment()
     default:
-      guard !byte.isSpace, !byte.isDigit, !byte.is(".") else { return }
+      guard !byte.is(".") else { return }
       current.operators += 1
       noteLookahead(from: scanner.offset - 1)
     }
   }
 
   private mutating func takeWord() {
-    let word = String(utf8: scanner.take { $0.isLetter || $0.isDigit || $0.is("_") || $0.is("$") || $0 >= 0x80 })
-      .asciiLowercased
-    switch word {
-    case "e" where scanner.take("'"): skipEscapedString()
-    case "b" where scanner.next.is("'"), "x" where scanner.next.is("'"), "u" where scanner.next.is("&"):
-      hasOtherQuoting = true
-    case "union", "intersect", "except", "join": current.chain += 1
-    case "between" where !followsDot:
-      (current.operators, current.openBetweens) = (current.operators + 1, current.openBetweens + 1)
+    let start = scanner.offset
+    scanner.skip { $0.isLetter || $0.isDigit || $0.is("_") || $0.is("$") || $0 >= 0x80 }
+    let length = scanner.offset - start
+    switch scanner.text.withBytes({ Word($0.part(start, length)) }) {
+    case .escapePrefix where scanner.take("'"): skipEscapedString()
+    case .bitPrefix where scanner.next.is("'"), .unicodePrefix where scanner.next.is("&"): hasOtherQuoting = true
+    case .chain: current.chain += 1
+    case .between where !followsDot:
+      current.operators += 1
+      current.openBetweens += 1
     case _ where followsDot: current.operators += 1
-    case "and" where current.openBetweens > 0: current.openBetweens -= 1
-    case "and", "or", "when", "then", "else": current.separate()
-    case "case": levels.append(Level(isCase: true))
-    case "end" where current.isCase: close()
-    default: if Self.nesting.contains(word) { current.operators += 1 }
+    case .and where current.openBetweens > 0: current.openBetweens -= 1
+    case .and, .separator: current.separate()
+    case .case: open(Level(isCase: true))
+    case .end where current.isCase: close()
+    case .nesting: current.operators += 1
+    default: break
     }
   }
 
   /// Skips the next quote. Returns false if there is none.
   @discardableResult private mutating func skipQuoted(_ quote: UInt8) -> Bool {
-    _ = scanner.take { $0 != quote }
+    scanner.skip { $0 != quote }
     guard !scanner.isAtEnd else { return false }
     scanner.offset += 1
     return true

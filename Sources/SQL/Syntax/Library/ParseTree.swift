@@ -1,24 +1,21 @@
 import FSCPgQuery
 import FSSQLTypes
 
-/// The tree of libpg_query for a text, as unpacked protobuf messages. Its owner calls `free` once.
-struct ParseTree {
+/// The tree of libpg_query for a text, as protobuf-c's structs (Docs/Decisions/0370). Its nodes live as long as this object.
+final class ParseTree {
   private typealias Message = UnsafeMutablePointer<ProtobufCMessage>
 
-  private let root: UnsafeMutablePointer<PgQuery__ParseResult>
+  private let tree: fs_pg_tree
+  /// The strings that have replaced some of the library's. They come from `malloc`.
+  private var replacements: [UnsafeMutablePointer<CChar>] = []
 
   /// Parses a text as PostgreSQL 15 does. Throws the grammar's error.
   ///
   /// The caller has checked the text's `NestingEstimate`.
   static func parse(_ text: [UInt8], _ longStrings: LongStrings) throws -> ParseTree {
     let tree = try parseWithMarkers(text, longStrings)
-    do {
-      try longStrings.restore(in: tree)
-      return tree
-    } catch {
-      tree.free()
-      throw error
-    }
+    try longStrings.restore(in: tree)
+    return tree
   }
 
   /// A text that 15 rejects is parsed again with the keywords of SQL/JSON, as in `a IS JSON` (Docs/Decisions/0226).
@@ -44,24 +41,23 @@ struct ParseTree {
 
   private init(_ marked: [UInt8], of text: [UInt8], _ longStrings: LongStrings) throws {
     ParserThread.initializeIfNeeded()
-    let result = CriticalSection.run { pg_query_parse_protobuf(marked) }
-    defer { CriticalSection.run { pg_query_free_protobuf_parse_result(result) } }
-    if let failure = result.error?.pointee {
+    tree = CriticalSection.run { fs_pg_parse(marked) }
+    if let failure = tree.error?.pointee {
       let location = failure.cursorpos > 0 ? longStrings.offset(ofCharacter: Int(failure.cursorpos) - 1) : nil
       let message = Version15Lexis.unmasked(message: Parser.bytes(failure.message), near: text.dropFirst(location ?? 0))
       throw SQLError(Self.state(ofGrammarError: message), message, at: location)
     }
-    let bytes = UnsafeRawPointer(result.parse_tree.data)?.assumingMemoryBound(to: UInt8.self)
-    guard let root = CriticalSection.run({ pg_query__parse_result__unpack(nil, result.parse_tree.len, bytes) }) else {
-      throw SQLError(.internalError, "could not read the parse tree")
-    }
-    self.root = root
     // The linker may have found the system's library in place of the one that the headers describe.
-    guard root.pointee.version / 10_000 == PG_VERSION_NUM / 10_000 else {
-      defer { free() }
+    guard tree.root.version / 10_000 == PG_VERSION_NUM / 10_000 else {
       throw SQLError(
-        .internalError, "FileStore was linked with libpg_query \(root.pointee.version), but needs \(PG_VERSION_NUM)")
+        .internalError, "FileStore was linked with libpg_query \(tree.root.version), but needs \(PG_VERSION_NUM)")
     }
+  }
+
+  deinit {
+    for string in replacements { free(string) }
+    ParserThread.initializeIfNeeded()
+    CriticalSection.run { fs_pg_free_tree(tree) }
   }
 
   /// libpg_query reports no SQLSTATE, so it is derived from the message.
@@ -81,15 +77,22 @@ struct ParseTree {
       ? .windowingError : phrases.first { message.contains($0.text) }?.state ?? .syntaxError
   }
 
-  private var rootMessage: Message { UnsafeMutableRawPointer(root).assumingMemoryBound(to: ProtobufCMessage.self) }
+  var statements: [PgQuery__RawStmt] { (0..<tree.root.n_stmts).compactMap { tree.root.stmts[$0]?.pointee } }
 
-  var statements: [PgQuery__RawStmt] { (0..<root.pointee.n_stmts).compactMap { root.pointee.stmts[$0]?.pointee } }
+  /// Replaces each string for which `replacement` returns another one. That must come from `malloc`, and then belongs to the tree.
+  func replaceStrings(_ replacement: (UnsafePointer<CChar>) throws -> UnsafeMutablePointer<CChar>?) rethrows {
+    try walk(strings: { string in
+      guard let new = try replacement(string) else { return }
+      replacements.append(new)
+      string = new
+    })
+  }
 
-  func free() { CriticalSection.run { fs_pg_free_tree(rootMessage) } }
-
-  /// Visits all strings. A string that is not empty comes from `malloc`.
-  func walk(strings visitString: (inout UnsafeMutablePointer<CChar>) throws -> Void) rethrows {
-    var pending = [rootMessage]
+  /// Visits all strings. Those that do not stem from the text may be in read-only memory.
+  private func walk(strings visitString: (inout UnsafeMutablePointer<CChar>) throws -> Void) rethrows {
+    var pending: [Message] = statements.compactMap {
+      UnsafeMutableRawPointer($0.stmt)?.assumingMemoryBound(to: ProtobufCMessage.self)
+    }
     while let message = pending.popLast() {
       if fs_pg_is_node(message) {
         let node = UnsafeMutableRawPointer(message).assumingMemoryBound(to: PgQuery__Node.self)

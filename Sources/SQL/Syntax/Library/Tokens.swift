@@ -20,22 +20,27 @@ package struct Tokens {
 
   private mutating func scan(_ text: [UInt8], as marked: [UInt8]) {
     ParserThread.initializeIfNeeded()
+    let scanned = CriticalSection.run { fs_pg_scan(marked) }
+    guard let items = scanned.items else {
+      failure = Self.reasonForRejecting(marked)
+      return
+    }
+    defer { free(items) }
+    list.reserveCapacity(scanned.count)
+    for position in 0..<scanned.count {
+      let token = items[position]
+      guard token.kind != PG_QUERY__TOKEN__C_COMMENT, token.kind != PG_QUERY__TOKEN__SQL_COMMENT else { continue }
+      // The scanner's end is not reliable for every kind of literal, so a token extends to the next one.
+      var end = position + 1 < scanned.count ? Int(items[position + 1].start) : text.count
+      while end > token.start + 1, text[end - 1].isSpace { end -= 1 }
+      list.append((Int(token.start)..<end, token.kind))
+    }
+  }
+
+  private static func reasonForRejecting(_ marked: [UInt8]) -> String {
     let result = CriticalSection.run { pg_query_scan(marked) }
     defer { CriticalSection.run { pg_query_free_scan_result(result) } }
-    if let error = result.error { failure = String(cString: error.pointee.message) }
-    let bytes = UnsafeRawPointer(result.pbuf.data)?.assumingMemoryBound(to: UInt8.self)
-    guard result.error == nil,
-      let scan = CriticalSection.run({ pg_query__scan_result__unpack(nil, result.pbuf.len, bytes) })
-    else { return }
-    defer { CriticalSection.run { pg_query__scan_result__free_unpacked(scan, nil) } }
-    let all = (0..<scan.pointee.n_tokens).compactMap { scan.pointee.tokens[$0]?.pointee }
-    for (position, token) in all.enumerated()
-    where token.token != PG_QUERY__TOKEN__C_COMMENT && token.token != PG_QUERY__TOKEN__SQL_COMMENT {
-      // The scanner's end is not reliable for every kind of literal, so a token extends to the next one.
-      var end = position + 1 < all.count ? Int(all[position + 1].start) : text.count
-      while end > token.start + 1, text[end - 1].isSpace { end -= 1 }
-      list.append((Int(token.start)..<end, token.token))
-    }
+    return result.error.map { String(cString: $0.pointee.message) } ?? "out of memory"
   }
 
   /// Returns the names that the tokens of a text would be if they were identifiers. Never iterated.

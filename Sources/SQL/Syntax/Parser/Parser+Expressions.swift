@@ -5,7 +5,7 @@ extension Parser {
   private typealias Kind = Syntax.Expression.Kind
 
   static func expressions(_ count: Int, _ items: NodeList) throws -> [Syntax.Expression] {
-    try nodes(count, items).map(expression)
+    try view(count, items).map(expression)
   }
 
   static func optionalExpression(_ node: Node?) throws -> Syntax.Expression? {
@@ -25,7 +25,7 @@ extension Parser {
     case PG_QUERY__NODE__NODE_PARAM_REF:
       return (.parameter(Int(node.param_ref.pointee.number)), node.param_ref.pointee.location)
     case PG_QUERY__NODE__NODE_COLUMN_REF:
-      let fields = nodes(node.column_ref.pointee.n_fields, node.column_ref.pointee.fields)
+      let fields = view(node.column_ref.pointee.n_fields, node.column_ref.pointee.fields)
       let names = try fields.map(word)
       let isStar = fields.last?.pointee.node_case == PG_QUERY__NODE__NODE_A_STAR
       return (isStar ? .star(names.dropLast()) : .column(names), node.column_ref.pointee.location)

@@ -52,8 +52,9 @@ extension Parser {
   }
 
   static func targets(_ count: Int, _ items: NodeList) throws -> [Syntax.Target] {
-    try nodes(count, items).map(\.pointee.res_target.pointee).map {
-      Syntax.Target(expression: try expression($0.val), name: string($0.name))
+    try view(count, items).map { node in
+      let target = node.pointee.res_target.pointee
+      return Syntax.Target(expression: try expression(target.val), name: string(target.name))
     }
   }
 

@@ -5,7 +5,7 @@ import Glibc
 
 /// Parses SQL with libpg_query, which is PostgreSQL's own grammar, and converts its tree to `Syntax`.
 ///
-/// The tree is read through its protobuf form. The library's JSON form loses negative integers.
+/// The tree is read as protobuf-c's structs, because the library's headers do not declare PostgreSQL's own nodes.
 package enum Parser {
   typealias Node = UnsafeMutablePointer<PgQuery__Node>
   typealias NodeList = UnsafeMutablePointer<Node?>?
@@ -24,7 +24,7 @@ package enum Parser {
     statement: Syntax.Statement, source: ArraySlice<UInt8>
   )] {
     let tree = try tree(of: text)
-    defer { tree.free() }
+    defer { withExtendedLifetime(tree) {} }
     return try tree.statements.map { raw in
       let source = text.dropFirst(Int(raw.stmt_location)).prefix(raw.stmt_len == 0 ? text.count : Int(raw.stmt_len))
       if source.count > String.unmeasuredBytesMax { try checkMarks(in: source, of: raw.stmt) }
@@ -46,8 +46,8 @@ package enum Parser {
     }
   }
 
-  /// Checks the limits of size and depth, and parses. The caller frees the tree.
-  static func tree(of text: [UInt8]) throws -> ParseTree {
+  /// Checks the limits of size and depth, and parses.
+  private static func tree(of text: [UInt8]) throws -> ParseTree {
     let estimate = text.count < SQLLimits.depthMax ? nil : NestingEstimate(text)
     let longStrings = LongStrings(text, constants: estimate?.longStrings ?? [])
     guard text.count - longStrings.byteCount <= SQLLimits.queryBytesMax else {
@@ -97,7 +97,12 @@ package enum Parser {
 
   // MARK: - Parts of nodes
 
-  static func nodes(_ count: Int, _ items: NodeList) -> [Node] { (0..<count).compactMap { items?[$0] } }
+  static func nodes(_ count: Int, _ items: NodeList) -> [Node] { Array(view(count, items)) }
+
+  /// Like `nodes`, without a copy. An absent item is a node without contents, and never a null pointer.
+  static func view(_ count: Int, _ items: NodeList) -> UnsafeBufferPointer<Node> {
+    UnsafeBufferPointer(start: UnsafeRawPointer(items)?.assumingMemoryBound(to: Node.self), count: count)
+  }
 
   /// Returns the items of a list node, or the node itself.
   static func items(_ node: Node?) -> [Node] {
@@ -145,7 +150,7 @@ package enum Parser {
     }
   }
 
-  static func words(_ count: Int, _ items: NodeList) throws -> [String] { try nodes(count, items).map(word) }
+  static func words(_ count: Int, _ items: NodeList) throws -> [String] { try view(count, items).map(word) }
 
   package static func name(_ parts: [String], at location: Int32 = -1) throws -> Syntax.Name {
     guard let last = parts.last, parts.count <= 3 else {

@@ -150,17 +150,19 @@ extension Int64 {
 }
 
 /// A cursor for the parsers of values.
-package struct TextScanner {
-  package let text: [UInt8]
-  package var offset = 0
+@usableFromInline package struct TextScanner {
+  @usableFromInline package let text: [UInt8]
+  @usableFromInline package var offset = 0
 
   package init(_ text: [UInt8]) { self.text = text }
 
-  package var isAtEnd: Bool { offset >= text.count }
+  @inlinable package var isAtEnd: Bool { offset >= text.count }
   /// The next byte, or 0 at the end.
-  package var next: UInt8 { peek(0) }
+  @inlinable package var next: UInt8 { peek(0) }
 
-  package func peek(_ distance: Int) -> UInt8 { offset + distance < text.count ? text[offset + distance] : 0 }
+  @inlinable package func peek(_ distance: Int) -> UInt8 {
+    offset + distance < text.count ? text[offset + distance] : 0
+  }
 
   package mutating func take(_ character: Unicode.Scalar) -> Bool {
     guard next.is(character) else { return false }
@@ -170,11 +172,15 @@ package struct TextScanner {
 
   package mutating func take(while matches: (UInt8) -> Bool) -> ArraySlice<UInt8> {
     let start = offset
-    while offset < text.count, matches(text[offset]) { offset += 1 }
+    skip(while: matches)
     return text[start..<offset]
   }
 
-  package mutating func skipSpaces() { _ = take(while: \.isSpace) }
+  @inlinable package mutating func skip(while matches: (UInt8) -> Bool) {
+    while offset < text.count, matches(text[offset]) { offset += 1 }
+  }
+
+  package mutating func skipSpaces() { skip(while: \.isSpace) }
 
   /// Takes an optional sign, and returns whether it is a minus.
   mutating func takeSign() -> Bool { !take("+") && take("-") }

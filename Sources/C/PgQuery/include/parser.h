@@ -7,45 +7,41 @@
 #error "FileStore needs libpg_query 17. Run: Cluster/lib/libpg-query .build/libpg-query"
 #endif
 
-// The static library exports these, but its header does not declare them.
-extern __thread int pg_query_initialized;
-void MemoryContextInit(void);
-void SetDatabaseEncoding(int encoding);
-
 // Does what pg_query_init does, except that it creates no thread-specific data key. Call pg_query_exit when the thread exits.
-static inline void fs_pg_initialize_thread(void) {
-  enum { utf8 = 6 };
-  pg_query_initialized = 1;
-  MemoryContextInit();
-  SetDatabaseEncoding(utf8);
-}
+void fs_pg_initialize_thread(void);
+
+struct fs_pg_tree {
+  // The memory context that holds the tree and its strings. Any initialized thread may pass it to fs_pg_free_tree.
+  void *memory;
+  // Without an error, its version is that of the library.
+  PgQuery__ParseResult root;
+  // Null unless the grammar has rejected the text.
+  PgQueryError *error;
+};
+
+// Like pg_query_parse_protobuf, but returns the messages as the library has built them, without serializing them. Unlike in an
+// unpacked message, a string may be null, and may be a constant or be shared.
+struct fs_pg_tree fs_pg_parse(const char *text);
+void fs_pg_free_tree(struct fs_pg_tree tree);
+
+struct fs_pg_token {
+  // In bytes.
+  int32_t start;
+  PgQuery__Token kind;
+};
+
+struct fs_pg_tokens {
+  // Null if the scanner has rejected the text, for a reason that pg_query_scan gives. The caller frees it.
+  struct fs_pg_token *items;
+  size_t count;
+};
+
+// Returns the same tokens as pg_query_scan, which scans the text twice, and allocates and serializes each token.
+struct fs_pg_tokens fs_pg_scan(const char *text);
 
 // Returns the one message that a node holds, or null. All alternatives have the same address.
 static inline ProtobufCMessage *fs_pg_node_contents(const PgQuery__Node *node) {
   return node->node_case == PG_QUERY__NODE__NODE__NOT_SET ? NULL : (ProtobufCMessage *)node->alias;
-}
-
-// Frees an unpacked tree. protobuf-c alone would try each of the 268 alternatives of every node.
-static inline void fs_pg_free_tree(ProtobufCMessage *message) {
-  if (message == NULL) return;
-  if (message->descriptor == &pg_query__node__descriptor) {
-    fs_pg_free_tree(fs_pg_node_contents((PgQuery__Node *)message));
-    free(message);
-    return;
-  }
-  for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
-    const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
-    if (field->type != PROTOBUF_C_TYPE_MESSAGE || (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF)) continue;
-    void *place = (char *)message + field->offset;
-    if (field->label == PROTOBUF_C_LABEL_REPEATED) {
-      size_t *count = (size_t *)((char *)message + field->quantifier_offset);
-      while (*count > 0) fs_pg_free_tree((*(ProtobufCMessage ***)place)[--*count]);
-    } else {
-      fs_pg_free_tree(*(ProtobufCMessage **)place);
-      *(ProtobufCMessage **)place = NULL;
-    }
-  }
-  protobuf_c_message_free_unpacked(message, NULL);
 }
 
 static inline _Bool fs_pg_is_node(const ProtobufCMessage *message) {
