@@ -151,6 +151,7 @@ let package = Package(
   targets: [
     // System libraries and primitives
     .target(name: "FSCLinux", path: folder("FSCLinux")),
+    .target(name: "FSCAllocation", path: folder("FSCAllocation")),
     .target(name: "FSCProfiler", path: folder("FSCProfiler")),
     .target(name: "FSCSIMD", path: folder("FSCSIMD")),
     .target(
@@ -271,7 +272,7 @@ let package = Package(
       ], cold),
 
     // Programs
-    program("filestored", ["FSServerSQL", argumentParser]),
+    program("filestored", ["FSServerSQL", "FSCAllocation", argumentParser]),
     program(
       "fscluster",
       [
@@ -386,6 +387,10 @@ let staticRuntime: [LinkerSetting] =
 /// Loads the code at a multiple of 2 MiB, so that the kernel can map it with huge pages (Docs/Decisions/0213).
 let alignedForHugePages = LinkerSetting.unsafeFlags(["-Xlinker", "-z", "-Xlinker", "max-page-size=0x200000"])
 
+/// Passes the allocations of the static runtime through FSCAllocation (Docs/Decisions/0375).
+let cachedAllocations = LinkerSetting.unsafeFlags(
+  ["-Xlinker", "--wrap=swift_slowAlloc", "-Xlinker", "--wrap=swift_slowDealloc"])
+
 // An application that depends on FileStoreClient selects nothing, and so gets no unsafe flags.
 if selectedPrograms != nil || selectedTests != nil {
   for target in package.targets {
@@ -402,7 +407,8 @@ if let selectedPrograms {
   package.targets.removeAll { !needed.contains($0.name) }
   package.products.removeAll { !needed.contains($0.name) }
   for target in package.targets where target.type == .executable {
-    target.linkerSettings = staticRuntime + (target.name == "filestored" ? [alignedForHugePages] : [])
+    target.linkerSettings =
+      staticRuntime + (target.name == "filestored" ? [alignedForHugePages, cachedAllocations] : [])
   }
 }
 if hasThreadsOnly {
