@@ -32,7 +32,7 @@ final class PlanCompiler {
   /// By the rankings of their scans. They stay, because the scans of partitions are compiled later. Never iterated.
   private var cutoffs: [ObjectIdentifier: RankingCutoff] = [:]
   /// The key columns of the scans so far that look up one primary key. Never iterated.
-  private(set) var pointScans: Set<ColumnID> = []
+  private(set) var pointScans: ColumnSet = []
 
   init(_ context: ExecutionContext, profile: Profile?) {
     self.context = context
@@ -122,7 +122,8 @@ final class PlanCompiler {
 
   private func makeOperator(_ plan: Plan) throws -> Operator {
     switch plan.operation {
-    case .values(let columns, let rows): return try ValuesOperator(columns, rows: rows, expressions(for: VectorSet([])))
+    case .values(let columns, let rows, let lists):
+      return try ValuesOperator(columns, rows: rows, lists: lists, expressions(for: VectorSet([])))
     case .scan(let planned):
       if planned.returnsVersion { return try versioned(planned) }
       let scan = demand.withoutOrderColumns(planned)

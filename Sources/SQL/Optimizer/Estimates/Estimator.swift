@@ -27,7 +27,7 @@ struct Estimator {
   let literals: LiteralTracker?
   let rules: RuleLog
   /// See `StatementColumns.constants`.
-  var constantColumns: Set<ColumnID> = []
+  var constantColumns: ColumnSet = []
   var disabled: PlanMethods = []
   /// See `PlanningContext.readsPast`.
   var readsPast = false
@@ -140,7 +140,7 @@ struct Estimator {
   func rows(of plan: Plan) -> Double {
     let input = plan.inputs.first?.estimatedRows ?? 1
     switch plan.operation {
-    case .values(_, let rows): return Double(rows.count)
+    case .values(_, let rows, _): return Double(rows.count)
     case .scan(let scan):
       let rows = self.rows(of: scan) * selectivity(of: scan.access.conditions)
       return scan.access.isPoint && !scan.access.prefix.contains(where: \.isList) ? 1 : max(1, rows)

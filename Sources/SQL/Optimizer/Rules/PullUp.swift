@@ -23,7 +23,7 @@ struct PullUp: LogicalRule {
 
     var isBare: Bool { conditions.isEmpty && projections.isEmpty }
     var isJoin: Bool { if case .join = core.operation { true } else { false } }
-    var isSingleRow: Bool { if case .values([], let rows) = core.operation { rows.count == 1 } else { false } }
+    var isSingleRow: Bool { if case .values([], let rows, _) = core.operation { rows.count == 1 } else { false } }
   }
 
   private let environment: RuleEnvironment
@@ -121,7 +121,7 @@ struct PullUp: LogicalRule {
       }
       return item
     case .project(let own): return split(plan.inputs[0]).flatMap { adding(own, to: $0) }
-    case .values(let columns, let rows) where rows.count == 1:
+    case .values(let columns, let rows, _) where rows.count == 1:
       return adding(zip(columns, rows[0]).map(Projection.init), to: Item(core: .unit))
     case .functions(let calls, ordinality: nil) where calls.count == 1 && !calls[0].call.type.isRow:
       guard calls[0].call.function?.returnsSet != true else { return Item(core: plan) }

@@ -24,13 +24,19 @@ extension Binder {
   /// Binds a constructor that is cast, and so needs no common type of its items.
   func array(_ items: [Syntax.Expression], of element: SQLType, modifier: Int32, in scope: Scope) throws -> Expression {
     try StackGuard.check()
-    let values = try items.map { (item: Syntax.Expression) -> Expression in
-      guard case .array(let inner) = item.kind else { return try bind(item, in: scope) }
-      return try array(inner, of: element, modifier: modifier, in: scope)
+    func construct(_ values: [Expression]) throws -> Expression {
+      let item = values.contains { $0.type.isPlainArray } ? try element.arrayType() : element
+      let converted = try values.map { try cast($0, to: item, modifier: modifier) }
+      return Expression(.array, converted, type: try arrayType(of: item), modifier: modifier)
     }
-    let item = values.contains { $0.type.isPlainArray } ? try element.arrayType() : element
-    let converted = try values.map { try cast($0, to: item, modifier: modifier) }
-    return Expression(.array, converted, type: try arrayType(of: item), modifier: modifier)
+    if let literals = try LiteralListBinder(self, count: items.count, in: scope)?.array(of: items, by: construct) {
+      return literals
+    }
+    return try construct(
+      items.map { (item: Syntax.Expression) -> Expression in
+        guard case .array(let inner) = item.kind else { return try bind(item, in: scope) }
+        return try array(inner, of: element, modifier: modifier, in: scope)
+      })
   }
 
   // MARK: - Subscripts

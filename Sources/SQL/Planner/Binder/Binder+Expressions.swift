@@ -50,10 +50,8 @@ extension Binder {
     case .string(let text):
       return literal(Expression(.bytes(try text.validatedText()), type: .unknown), at: location)
     case .number(let text):
-      guard let integer = Int64(text) else {
-        return literal(Expression(.numeric(try Numeric(text: Array(text.utf8))), type: .numeric), at: location)
-      }
-      return literal(Expression(.int(integer), type: Int32(exactly: integer) == nil ? .int8 : .int4), at: location)
+      let (value, type) = try Datum.number(written: text)
+      return literal(Expression(value, type: type), at: location)
     case .parameter(let number): return try variable(number: number) ?? parameter(number, at: location)
     case .column(let parts) where parts == ["system_user"]: return try systemUser(at: location, in: scope)
     case .column(let parts): return try variable(parts) { try column(parts, at: location, in: scope) }
@@ -71,7 +69,7 @@ extension Binder {
     case .arrayComparison(let symbol, let value, let array, let isAll):
       return try arrayComparison(symbol, bound(value), bound(array), isAll: isAll)
     case .inList(let value, let list, let isNegated):
-      return try inList(bound(value), list.map(bound), isNegated: isNegated, in: scope)
+      return try inList(bound(value), list, isNegated: isNegated, in: scope)
     case .isDistinct(let left, let right): return try isDistinct(bound(left), bound(right))
     case .nullIf(let left, let right): return try nullIf(bound(left), bound(right))
     case .and(let operands): return Expression(.and, try operands.map { try truth($0, "AND") }, type: .bool)
@@ -88,7 +86,9 @@ extension Binder {
       let plain = try combining(
         .extremum(isGreatest: isGreatest), operands.map(bound), in: isGreatest ? "GREATEST" : "LEAST")
       return try CollationBinder(self).extremum(comparable(plain, for: "a comparison"))
-    case .array(let elements): return try array(elements.map(bound))
+    case .array(let elements):
+      return try LiteralListBinder(self, count: elements.count, in: scope)?.array(of: elements, by: array)
+        ?? array(elements.map(bound))
     case .row(let items):
       return row(
         try items.flatMap { try expand($0, in: scope) }.enumerated().map { Output(name: "f\($0 + 1)", value: $1.value) }
@@ -134,9 +134,8 @@ extension Binder {
     }
   }
 
-  /// The locations in a view or a stored expression refer to another text.
   private func literal(_ constant: Expression, at location: Int) -> Expression {
-    guard let literals, view == nil, !isBindingStored, inlining.routines.isEmpty else { return constant }
+    guard let literals, isInOwnText else { return constant }
     return literals.parameter(for: constant, at: location)
   }
 
@@ -388,21 +387,30 @@ extension Binder {
   }
 
   /// The items that use no column of this query become one array if they have a common type with the value.
-  private func inList(_ value: Expression, _ list: [Expression], isNegated: Bool, in scope: Scope) throws -> Expression
+  private func inList(_ value: Expression, _ syntax: [Syntax.Expression], isNegated: Bool, in scope: Scope) throws
+    -> Expression
   {
     func usesColumn(_ item: Expression) -> Bool {
-      item.constant == nil && item.freeColumns.contains { columns[$0].depth == scope.depth }
+      !item.isKnown && item.freeColumns.contains { columns[$0].depth == scope.depth }
+    }
+    func array(of items: [Expression]) throws -> Expression? {
+      let types = [value.type] + items.map { $0.type }
+      let (type, mismatch) = SQLType.common(types.lazy.map { $0.base })
+      guard mismatch == nil, type != .record, let arrayType = type.array,
+        types.allSatisfy({ Cast.isAllowed(from: $0, to: type, in: .implicit) })
+      else { return nil }
+      return Expression(.array, try items.compactMap { try coerce($0, to: type) }, type: arrayType)
     }
     let symbol = isNegated ? "<>" : "="
-    let fixed = list.filter { !usesColumn($0) }
-    let (type, mismatch) = SQLType.common(([value] + fixed).lazy.map { $0.type.base })
+    if let literals = try LiteralListBinder(self, count: syntax.count, in: scope)?.array(of: syntax, by: array) {
+      return try arrayComparison(symbol, value, literals, isAll: isNegated)
+    }
+    var rest = try syntax.map { try bind($0, in: scope) }
+    let fixed = rest.filter { !usesColumn($0) }
     var tests = [Expression]()
-    var rest = list
-    if fixed.count > 1, mismatch == nil, type != .record, let arrayType = type.array,
-      ([value] + fixed).allSatisfy({ Cast.isAllowed(from: $0.type, to: type, in: .implicit) })
-    {
-      let array = Expression(.array, try fixed.compactMap { try coerce($0, to: type) }, type: arrayType)
-      (tests, rest) = ([try arrayComparison(symbol, value, array, isAll: isNegated)], list.filter(usesColumn))
+    if fixed.count > 1, let array = try array(of: fixed) {
+      tests = [try arrayComparison(symbol, value, array, isAll: isNegated)]
+      rest = rest.filter(usesColumn)
     }
     tests += try rest.map { try require(operation(symbol, [value, $0]), toBe: .bool, in: "IN") }
     return isNegated ? .all(tests) : .any(tests)

@@ -234,17 +234,24 @@ extension Binder {
     if let source, source.isPlain, case .values(let syntax) = source.body {
       let inner = Scope(parent: scope)
       inner.level.isInsertedRow = syntax.count == 1
-      var rows = try bind(rows: syntax, in: inner)
+      let literals = try LiteralColumns(of: syntax, in: inner, self) { index, samples in
+        guard index < positions.count, !targets.hasParts else { return nil }
+        let converted = try samples.compactMap { try given($0, at: index) }
+        return converted.count == samples.count ? converted : nil
+      }
+      var rows = try bind(rows: syntax, except: literals, in: inner)
       if targets.hasParts { rows = try rows.map { try targets.merge($0, into: table, self, in: Scope(parent: scope)) } }
       try checkWidth(rows[0].count)
-      let converted = try rows.map {
-        try $0.enumerated().map { index, item in try item.flatMap { try given($0, at: index) } }
+      for row in rows.indices {
+        for index in rows[row].indices {
+          if let item = rows[row][index] { rows[row][index] = try given(item, at: index) }
+        }
       }
-      guard converted[0].contains(where: { $0?.returnsSet == true }) else {
-        return try valuesInput(converted, positions: Array(positions.prefix(rows[0].count)), of: table)
+      guard rows[0].contains(where: { $0?.returnsSet == true }) else {
+        return try valuesInput(rows, literals, positions: Array(positions.prefix(rows[0].count)), of: table)
       }
       var projector = Projector(self, depth: inner.depth)
-      values = converted[0].map { $0.map { reference(projector.column(for: $0)) } }
+      values = rows[0].map { $0.map { reference(projector.column(for: $0)) } }
       plan = projector.computing(over: plan)
     } else if let source {
       var query = try bind(source, in: scope)
@@ -268,23 +275,31 @@ extension Binder {
   }
 
   /// Returns the input for VALUES, and the value of each of the table's columns. Each row has a value for each of `positions`, or
-  /// nil for DEFAULT.
+  /// nil for DEFAULT and for the columns in `literals`.
   ///
   /// PostgreSQL evaluates a single row in the order of the table's columns. It evaluates each of several rows as it is written,
   /// followed by the defaults of the omitted columns. Unless that order is observable, a column that has only DEFAULT is treated as
   /// omitted, so that its default is computed for all rows at once.
-  private func valuesInput(_ rows: [[Expression?]], positions: [Int], of table: TableDescriptor) throws -> (
-    Plan, [Expression]
-  ) {
+  private func valuesInput(
+    _ rows: [[Expression?]], _ literals: LiteralColumns, positions: [Int], of table: TableDescriptor
+  ) throws -> (Plan, [Expression]) {
+    var lists: [Projection] = []
     // At first, a column has its default if any row needs that.
     var values = try table.columns.enumerated().map { position, column in
       let index = positions.firstIndex(of: position)
+      if let array = index.flatMap({ literals[$0] }) {
+        let id = newColumn(column.name, type: column.type, modifier: column.modifier, depth: 0)
+        lists.append(Projection(column: id, value: array))
+        return reference(id)
+      }
       return try index.flatMap { index in rows.allSatisfy { $0[index] != nil } ? rows[0][index] : nil }
         ?? defaultValue(of: column, in: table)
     }
     let keepsOrder = volatileCalls.dependOnOrder
     guard !keepsOrder || rows.count > 1 else { return (.unit, values) }
-    let listed = positions.indices.filter { index in keepsOrder || rows.contains { $0[index] != nil } }
+    let listed = positions.indices.filter { index in
+      !literals.has(index) && (keepsOrder || rows.contains { $0[index] != nil })
+    }
     let filled = rows.map { row in listed.map { row[$0] ?? values[positions[$0]] } }
     let ids = listed.map { index in
       let column = table.columns[positions[index]]
@@ -292,7 +307,7 @@ extension Binder {
       values[positions[index]] = reference(id)
       return id
     }
-    return (Plan(.values(ids, rows: filled)), values)
+    return (Plan(.values(ids, rows: filled, lists: lists)), values)
   }
 
   private func bind(

@@ -26,29 +26,49 @@ extension Binder {
 
   private func values(_ syntax: [[Syntax.Expression]], in parent: Scope) throws -> BoundQuery {
     let scope = Scope(parent: parent)
-    var rows = try bind(rows: syntax, in: scope).map { row in
-      try row.map { value in
-        guard let value else { throw SQLError(.syntaxError, "DEFAULT is not allowed in this context") }
+    let literals = try LiteralColumns(of: syntax, in: scope, self) { try unify($1, in: "VALUES").values }
+    let items = try bind(rows: syntax, except: literals, in: scope)
+    let evaluated = items[0].indices.filter { !literals.has($0) }
+    var rows = try items.map { row in
+      try evaluated.map { position in
+        guard let value = row[position] else { throw SQLError(.syntaxError, "DEFAULT is not allowed in this context") }
         return value
       }
     }
-    let ids = try rows[0].indices.map { position in
-      let (values, type, modifier) = try unify(rows.map { $0[position] }, in: "VALUES")
-      for row in rows.indices { rows[row][position] = values[row] }
-      let id = newColumn("column\(position + 1)", type: type, modifier: modifier, depth: scope.depth)
+    var lists: [Projection] = []
+    let ids = try items[0].indices.map { position in
+      let name = "column\(position + 1)"
+      if let array = literals[position], let type = array.type.element {
+        let id = newColumn(name, type: type, modifier: array.modifier, depth: scope.depth)
+        inheritCollation(of: id, from: [Expression(.null, type: type)])
+        lists.append(Projection(column: id, value: array))
+        return id
+      }
+      let index = position - lists.count
+      let (values, type, modifier) = try unify(rows.map { $0[index] }, in: "VALUES")
+      for row in rows.indices { rows[row][index] = values[row] }
+      let id = newColumn(name, type: type, modifier: modifier, depth: scope.depth)
       inheritCollation(of: id, from: values)
       return id
     }
     return BoundQuery(
-      plan: Plan(.values(ids, rows: rows)), outputs: ids.map { Output(name: columns[$0].name, value: reference($0)) })
+      plan: Plan(.values(evaluated.map { ids[$0] }, rows: rows, lists: lists)),
+      outputs: ids.map { Output(name: columns[$0].name, value: reference($0)) })
   }
 
-  /// Binds the lists of VALUES, which must have the same length. Nil stands for DEFAULT.
-  func bind(rows syntax: [[Syntax.Expression]], in scope: Scope) throws -> [[Expression?]] {
+  /// Binds the lists of VALUES, which must have the same length. Nil stands for DEFAULT, and for an item of the columns in `literals`.
+  func bind(rows syntax: [[Syntax.Expression]], except literals: LiteralColumns = LiteralColumns(), in scope: Scope)
+    throws -> [[Expression?]]
+  {
     var rows: [[Expression?]] = []
     for items in syntax {
       var row: [Expression?] = []
+      row.reserveCapacity(items.count)
       for item in items {
+        if literals.has(row.count) {
+          row.append(nil)
+          continue
+        }
         row += try values(of: item, in: scope, clause: .values)
         guard row.count <= SQLLimits.columnsMax else {
           throw SQLError(.tooManyColumns, "VALUES lists can have at most \(SQLLimits.columnsMax) entries")

@@ -254,6 +254,9 @@ package final class Binder {
     requirements.append(requirement)
   }
 
+  /// Whether the statement's own text is being bound. The locations in a view, a stored expression or a function refer to another text.
+  var isInOwnText: Bool { view == nil && !isBindingStored && inlining.routines.isEmpty }
+
   /// Whether to accept what release 1.0 accepted and PostgreSQL rejects. A stored view was checked when it was created, and
   /// must remain readable after an upgrade.
   var isLenient: Bool { view != nil }
@@ -309,6 +312,14 @@ package final class Binder {
     nodeBytes += constant.byteCount - replacedBytes
     try chargeMemory()
     try context.checkInterruptOccasionally()
+  }
+
+  /// Counts values that are not in expressions of their own. Throws 53200.
+  func count(bytes: Int) throws {
+    nodeBytes += bytes
+    context.charge(work: bytes / 8)
+    try chargeMemory()
+    try context.checkInterrupt()
   }
 
   /// Charges the estimated size of the plan so far. Throws 53200.

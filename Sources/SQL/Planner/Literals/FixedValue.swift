@@ -13,6 +13,8 @@ package enum FixedValue {
   indirect case cast(FixedValue, from: SQLType, to: SQLType, modifier: Int32, isExplicit: Bool)
   indirect case isNull(FixedValue, isNegated: Bool)
   indirect case array([FixedValue], of: SQLType)
+  /// An element of an array that is not null. The position counts from 0.
+  indirect case element(FixedValue, position: Int)
   indirect case call(Function, [FixedValue], types: [SQLType], result: SQLType)
   indirect case other(Expression)
 
@@ -56,6 +58,7 @@ package enum FixedValue {
     case .literal(let number): return inputs.literals[number]
     case .isNull(let argument, let isNegated): return .bool(try argument.value(inputs).isNull != isNegated)
     case .array(let elements, let type): return .list(try elements.map { try $0.value(inputs) }, of: type)
+    case .element(let array, let position): return try array.value(inputs).array.elements[position]
     case .cast(let argument, let source, let target, let modifier, let isExplicit):
       let value = try argument.operand(inputs)
       guard !value.isNull else { return value }

@@ -10,10 +10,9 @@ import FSSQLTypes
 package final class LiteralTemplate {
   /// What the planner did with the literals. Each step but the last two computes the next parameter, which is never null.
   enum Step {
-    /// The number with this position among the literals. Its value must have this type.
-    case number(Int, isNegated: Bool, SQLType)
-    /// The contents of the string with this position.
-    case string(Int)
+    /// The literal with this position. Its value must have this type, which is `unknown` for a string.
+    case literal(Int, isNegated: Bool, SQLType)
+    indirect case list(LiteralList)
     /// A parameter with the contents of a string, read as a value of a type.
     case parsed(Int, SQLType, modifier: Int32)
     /// An immutable operation whose arguments are constants and parameters.
@@ -86,10 +85,10 @@ package final class LiteralTemplate {
     _ step: Step, from values: [Datum], _ text: [UInt8], _ literals: [Literal], _ context: any PlanningContext
   ) throws -> Datum? {
     switch step {
-    case .number(let position, let isNegated, let type):
-      let number = try literals[position].number(in: text, isNegated: isNegated)
-      return number.type == type ? number.value : nil
-    case .string(let position): return .bytes(try literals[position].contents(in: text).validatedText())
+    case .literal(let position, let isNegated, let type):
+      let literal = try literals[position].value(in: text, isNegated: isNegated)
+      return literal.type == type ? literal.value : nil
+    case .list(let list): return try list.array(in: text, literals, context)
     case .parsed(let source, let type, let modifier):
       let contents = values[source].bytes
       guard !Self.mayNameTime(contents, as: type) else { return nil }
@@ -108,13 +107,26 @@ package final class LiteralTemplate {
 }
 
 extension Literal {
-  /// Returns the value of a number, and the narrowest of `integer`, `bigint` and `numeric` that has it. Throws 22003.
-  func number(in text: [UInt8], isNegated: Bool) throws -> (value: Datum, type: SQLType) {
+  /// Returns the value and its type, as the binder gives them to a constant. Throws 22003 or 22021.
+  func value(in text: [UInt8], isNegated: Bool) throws -> (value: Datum, type: SQLType) {
+    guard !isString else { return (.bytes(try contents(in: text).validatedText()), .unknown) }
     let start = range.lowerBound - (isNegated ? 1 : 0)
-    guard
-      let integer = text.withBytes({ Int64(decimal: UnsafeRawBufferPointer(rebasing: $0[start..<range.upperBound])) })
-    else { return (.numeric(try Numeric(text: Array(text[start..<range.upperBound]))), .numeric) }
+    return try text.withBytes { try Datum.number(written: $0.part(start, range.upperBound - start)) }
+  }
+}
+
+extension Datum {
+  /// Returns the value of a number, and the narrowest of `integer`, `bigint` and `numeric` that has it. Throws 22003.
+  static func number(written text: UnsafeRawBufferPointer) throws -> (value: Datum, type: SQLType) {
+    guard let integer = Int64(decimal: text) else {
+      return (.numeric(try Numeric(text: [UInt8](copying: text))), .numeric)
+    }
     return (.int(integer), Int32(exactly: integer) == nil ? .int8 : .int4)
+  }
+
+  static func number(written text: String) throws -> (value: Datum, type: SQLType) {
+    var copy = text
+    return try copy.withUTF8 { try number(written: UnsafeRawBufferPointer($0)) }
   }
 }
 

@@ -22,6 +22,14 @@ import FSSQLTypes
 ///
 /// Invariant: a parameter for a literal is neither null nor a Boolean, so tests for those constants need not ask.
 package final class LiteralTracker {
+  /// What the binder has made of a literal.
+  private enum Use: Equatable {
+    /// It is no value, or has remained a constant.
+    case fixed
+    case parameter(Int)
+    case elementOfList
+  }
+
   private struct Progress {
     let text: [UInt8]
     let literals: [Literal]
@@ -29,8 +37,8 @@ package final class LiteralTracker {
     /// One for each parameter. The statement's own are null.
     var values: [Datum]
     var steps: [LiteralTemplate.Step] = []
-    /// For each literal that has been bound, its parameter. Never iterated.
-    var bound: [Int: Int] = [:]
+    /// One for each literal.
+    var uses: [Use]
     /// The operations that have been folded, by the first parameter among their arguments. Never iterated.
     var folded: [Int: [(operation: Expression, parameter: Int)]] = [:]
     /// The parameters that are pinned, and the arrays whose lengths are. Never iterated.
@@ -62,7 +70,8 @@ package final class LiteralTracker {
     self.mode = mode
     firstParameter = parameterCount
     progress = Progress(
-      text: text, literals: literals, context: context, values: Array(repeating: .null, count: parameterCount))
+      text: text, literals: literals, context: context, values: Array(repeating: .null, count: parameterCount),
+      uses: Array(repeating: .fixed, count: literals.count))
   }
 
   /// Shows the statement's own parameters to the planner. A routine's variables become parameters only as they are bound.
@@ -83,7 +92,7 @@ package final class LiteralTracker {
       if !assumption.usesOwnParameters { progress.steps.append(.assumption(assumption)) }
       progress.retainedBytes += assumption.byteCount
     }
-    let fixed = progress.literals.indices.filter { progress.bound[$0] == nil }.map {
+    let fixed = progress.literals.indices.filter { progress.uses[$0] == .fixed }.map {
       (position: $0, text: Array(progress.text[progress.literals[$0].range]))
     }
     let template = LiteralTemplate(
@@ -96,31 +105,54 @@ package final class LiteralTracker {
   /// Returns the parameter for a constant that the binder has made from the literal at this location. Returns the constant if the
   /// parser has derived it in any other way.
   package func parameter(for constant: Expression, at location: Int) -> Expression {
-    guard let (position, step) = step(for: constant, at: location), let value = constant.constant else {
+    guard let value = constant.constant, let (position, isNegated) = literal(value, constant.type, at: location) else {
       return constant
     }
     // BETWEEN and windows bind an expression several times.
-    let number = progress?.bound[position] ?? add(step, value)
-    progress?.bound[position] = number
+    if case .parameter(let number)? = progress?.uses[position] { return reference(number, like: constant) }
+    let number = add(.literal(position, isNegated: isNegated, constant.type), value)
+    progress?.uses[position] = .parameter(number)
     return reference(number, like: constant)
   }
 
-  private func step(for constant: Expression, at location: Int) -> (position: Int, step: LiteralTemplate.Step)? {
+  /// Returns the parameter for a constant array that the binder has made from a list of literals, or else that array.
+  func parameter(for array: Expression, of written: LiteralListBinder.Written, _ forms: [LiteralForm]) -> Expression {
+    guard progress?.literals.isEmpty == false, let value = array.constant, canBeParameter(value, of: array.type) else {
+      return array
+    }
+    let elements = value.array.elements
+    var items: [LiteralList.Item] = []
+    items.reserveCapacity(elements.count)
+    var constantBytes = 0
+    for index in elements.indices {
+      let form = written.forms[index]
+      guard let found = literal(written.values[index], forms[Int(form)].writtenType, at: written.locations[index])
+      else {
+        items.append(.constant(elements[index]))
+        constantBytes += elements[index].byteCount
+        continue
+      }
+      items.append(.literal(Int32(found.position), isNegated: found.isNegated, form: form))
+      if progress?.uses[found.position] == .fixed { progress?.uses[found.position] = .elementOfList }
+    }
+    progress?.retainedBytes += constantBytes + items.count * MemoryLayout<LiteralList.Item>.stride
+    let list = LiteralList(items: items, forms: forms, elementType: value.array.elementType)
+    return reference(add(.list(list), value), like: array)
+  }
+
+  /// Returns the literal at a location, if reading it gives exactly this value of this type.
+  private func literal(_ value: Datum, _ type: SQLType, at location: Int) -> (position: Int, isNegated: Bool)? {
     guard let text = progress?.text, let literals = progress?.literals, text.indices.contains(location) else {
       return nil
     }
     // The parser makes one constant of a minus sign and a number, and locates it at the sign.
     let isNegated = text[location].is("-")
-    guard let position = literals.position(startingAt: location + (isNegated ? 1 : 0)) else { return nil }
-    let literal = literals[position]
-    if literal.isString {
-      let matches = !isNegated && constant.type == .unknown && constant.constant?.bytes == literal.contents(in: text)
-      return matches ? (position, .string(position)) : nil
-    }
-    guard let number = try? literal.number(in: text, isNegated: isNegated), number.type == constant.type,
-      constant.constant?.isIdentical(to: number.value) == true
+    guard let position = literals.position(startingAt: location + (isNegated ? 1 : 0)),
+      !isNegated || !literals[position].isString,
+      let read = try? literals[position].value(in: text, isNegated: isNegated), read.type == type,
+      value.isIdentical(to: read.value)
     else { return nil }
-    return (position, .number(position, isNegated: isNegated, number.type))
+    return (position, isNegated)
   }
 
   /// Gives a string its type. `parse` does so for a constant.
@@ -184,14 +216,9 @@ package final class LiteralTracker {
     }
   }
 
-  /// The values of other types are names of objects, or steer the planner.
   private func canBeParameter(_ value: Datum, of type: SQLType) -> Bool {
-    let base = type.element ?? type
-    let isPlain =
-      base.isNumber || [.string, .dateTime, .timespan, .enumeration].contains(base.category)
-      || [.oid, .uuid, .bytea, .json, .jsonb].contains(base)
-      || base.isSpecialScalar && base.category != .bitString && base != .aclitem
-    return isPlain && !value.isNull && (progress?.valueBytes ?? 0) + value.byteCount <= LiteralTemplate.valueBytesMax
+    (type.element ?? type).hasPlainLiterals && !value.isNull
+      && (progress?.valueBytes ?? 0) + value.byteCount <= LiteralTemplate.valueBytesMax
   }
 
   private func add(_ step: LiteralTemplate.Step, _ value: Datum) -> Int {

@@ -221,7 +221,7 @@ struct MergeBinder {
     let columns = InsertTargets(try names.map(target.baseName), paths: paths)
     let (input, values) = try binder.insertion(into: target, columns, row, overriding, in: scope)
     if let error = target.defaultError { throw error }
-    guard case .values(let ids, let rows) = input.operation else {
+    guard case .values(let ids, let rows, _) = input.operation else {
       throw SQLError.unsupported("a set-returning function in MERGE")
     }
     return values.map { value in value.column.flatMap { ids.firstIndex(of: $0) }.map { rows[0][$0] } ?? value }

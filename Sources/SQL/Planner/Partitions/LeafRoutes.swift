@@ -103,13 +103,14 @@ package final class LeafRoutes {
 
   private func values(insertedBy change: Modification, from input: Plan) -> [[FixedValue?]] {
     guard let values = change.values else { return [] }
-    guard case .values(let columns, let rows) = input.operation, rows.count <= Self.rowsMax else {
+    guard case .values(let columns, let rows, let lists) = input.operation, rows.count <= Self.rowsMax else {
       return [values.map(fixed)]
     }
-    return rows.map { (row: [Expression]) -> [FixedValue?] in
+    return rows.indices.map { (row: Int) -> [FixedValue?] in
       values.map { (value: Expression) -> FixedValue? in
-        guard let id = value.column, let position = columns.firstIndex(of: id) else { return fixed(value) }
-        return fixed(row[position])
+        guard let id = value.column else { return fixed(value) }
+        if let list = lists.first(where: { $0.column == id }) { return .element(FixedValue(list.value), position: row) }
+        return columns.firstIndex(of: id).flatMap { fixed(rows[row][$0]) }
       }
     }
   }

@@ -4,6 +4,7 @@
 package enum OptimizerRule: String, CaseIterable, Sendable {
   // MARK: Logical rewrites
 
+  case literalLists = "literal_lists"
   case inlineScalarFunction = "inline_scalar_function"
   case inlineSetFunction = "inline_set_function"
   case inlineCommonTable = "inline_common_table"

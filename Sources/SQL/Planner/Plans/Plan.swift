@@ -6,11 +6,13 @@ import FSSQLTypes
 /// A tree of relational operations. The binder builds it, and the optimizer rewrites it and chooses how to access tables and
 /// how to join them.
 package struct Plan {
-  /// Large payloads are indirect, so that copying a plan retains few references (Docs/Decisions/0086).
-  package enum Operation {
-    case values([ColumnID], rows: [[Expression]])
-    indirect case scan(Scan)
-    indirect case catalogScan(CatalogScan)
+  /// It is indirect, so that copying a plan retains only two references (Docs/Decisions/0086).
+  package indirect enum Operation {
+    /// Each row has an expression for each of the columns. Each of `lists` is a further column, whose value is an array with one element
+    /// for each row. There are lists only if there are several rows.
+    case values([ColumnID], rows: [[Expression]], lists: [Projection] = [])
+    case scan(Scan)
+    case catalogScan(CatalogScan)
     /// Calls functions side by side. Each has one or more columns.
     case functions([(call: Expression, columns: [ColumnID])], ordinality: ColumnID?)
     case filter([Expression])
@@ -80,7 +82,8 @@ package struct Plan {
   /// The columns that this node introduces.
   package var newColumns: [ColumnID] {
     switch operation {
-    case .values(let columns, _), .workTable(_, let columns), .commonTable(_, let columns): columns
+    case .values(let columns, _, let lists): columns + lists.map(\.column)
+    case .workTable(_, let columns), .commonTable(_, let columns): columns
     case .catalogScan(let scan): scan.columns
     case .scan(let scan): scan.outputColumns
     case .functions(let calls, let ordinality): calls.flatMap(\.columns) + (ordinality.map { [$0] } ?? [])
@@ -123,7 +126,9 @@ package struct Plan {
       try list.map { Projection(column: $0.column, value: try update($0.value)) }
     }
     switch operation {
-    case .values(let columns, let rows): operation = .values(columns, rows: try rows.map { try $0.map(update) })
+    case .values(let columns, let rows, let lists):
+      let rows = columns.isEmpty ? rows : try rows.map { try $0.map(update) }
+      operation = .values(columns, rows: rows, lists: try updated(lists))
     case .functions(let calls, let ordinality):
       operation = .functions(try calls.map { (try update($0.call), $0.columns) }, ordinality: ordinality)
     case .filter(let conditions): operation = .filter(try conditions.map(update))

@@ -11,7 +11,7 @@ struct OperationDescriber {
 
   func describe(_ plan: Plan) throws -> ExplainNode {
     switch plan.operation {
-    case .values(_, let rows):
+    case .values(_, let rows, _):
       return ExplainNode(
         rows.count > 1 ? "Values Scan" : "Result", details: rows.isEmpty ? [.text("One-Time Filter", "false")] : [])
     case .scan(let scan) where scan.partitions != nil:
