@@ -6,8 +6,8 @@ import FSSQLTypes
 ///
 ///     idle ── Execution.init ──► running ── the Execution is released ──► idle
 ///
-/// An instance runs one execution at a time. An open portal, a cursor or a statement that runs inside itself therefore needs a further
-/// instance of the same plan. An instance is valid as long as its plan is, and finds the stored tables again when the directory changes.
+/// An instance runs one execution at a time. A second session, an open portal or a statement that runs inside itself therefore needs a
+/// further instance of the same plan (`OperatorPool`). An instance is valid as long as its plan is, and finds the stored tables again when the directory changes.
 ///
 /// Invariant: an idle instance holds no rows, parameters, memory reservations or files, and refers to no session or transaction,
 /// however its last execution has ended.
@@ -18,6 +18,8 @@ package final class CompiledPlan {
   /// An estimate of the memory of the idle instance, apart from `statement`, in bytes.
   package var byteCount: Int { initialBytes + context.partitionBytes }
   private let initialBytes: Int
+  /// The value of `byteCount` that its `OperatorPool` has counted.
+  var countedBytes = 0
 
   let context = ExecutionContext()
   /// Its output has the columns of the result.

@@ -22,15 +22,20 @@ package final class Execution {
   }
 
   private let plan: CompiledPlan
+  private let pool: OperatorPool?
   private var state = State.streaming
   /// The rows that the statement has produced or changed so far.
   package private(set) var count = 0
   /// Receives the rows of the result.
   package var collector: (any ResultCollector)?
 
-  /// Starts an idle instance, which becomes idle again when this object is released. A modification runs to completion here.
-  package init(_ plan: CompiledPlan, parameters: [Datum], _ environment: any ExecutionEnvironment) throws {
+  /// Starts an idle instance, which becomes idle again and returns to its pool when this object is released. A modification runs
+  /// to completion here.
+  package init(
+    _ plan: CompiledPlan, from pool: OperatorPool? = nil, parameters: [Datum], _ environment: any ExecutionEnvironment
+  ) throws {
     self.plan = plan
+    self.pool = pool
     plan.begin(environment, parameters: parameters)
     noteStep()
     try plan.root.open()
@@ -46,7 +51,10 @@ package final class Execution {
       CompiledPlan(statement, source: input, profile: profile, environment), parameters: parameters, environment)
   }
 
-  deinit { plan.end() }
+  deinit {
+    plan.end()
+    pool?.keep(plan)
+  }
 
   package var statement: StatementPlan { plan.statement }
   package var parameterBytes: Int { plan.context.parameters.byteCount }

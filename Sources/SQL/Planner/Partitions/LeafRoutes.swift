@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLTypes
+import Synchronization
 
 /// Finds the leaves of a statement from its parameters, before it takes a snapshot or a lock (Docs/Decisions/0205).
 ///
@@ -210,9 +211,12 @@ package final class LeafBinding {
   private let parts: [Part]
   /// The partitioned tables that the original plan locks, each with a leaf that the copy locks in its place.
   package let lockedParents: [(parent: LockedTable, leaf: TableDescriptor)]
-  /// Set once all those leaves have been found in other groups than the catalog's, which a stored table never leaves. A copy of a plan
-  /// belongs to one statement at a time.
-  package var hasGroupedLeaves = false
+  private let areGrouped = Atomic(false)
+
+  /// Whether any session has found all those leaves in other groups than the catalog's, which a stored table never leaves.
+  package var hasGroupedLeaves: Bool { areGrouped.load(ordering: .relaxed) }
+
+  package func noteGroupedLeaves() { areGrouped.store(true, ordering: .relaxed) }
 
   package init(_ parts: [Part], lockedParents: [(parent: LockedTable, leaf: TableDescriptor)]) {
     self.parts = parts

@@ -364,8 +364,8 @@ package final class SessionAccess {
   package func authorize(_ plan: StatementPlan, of statement: PreparedStatement) throws {
     guard !plan.requirements.isEmpty else { return }
     var isAllowed = false
-    if let (instance, scope) = statement.instance(of: plan) {
-      isAllowed = try isCleared(instance, in: scope) || clear(instance, in: scope)
+    if let (clearance, scope) = statement.clearance(of: plan) {
+      isAllowed = try clearance.map { holds($0, in: scope) } == true || clear(plan, of: statement, in: scope)
     }
     if !isAllowed { try authorizeFully(plan, of: statement) }
     // A routine that is not volatile reads at its caller's snapshot.
@@ -395,27 +395,23 @@ package final class SessionAccess {
     try recordAccess(plan.requirements, statement: statement.auditedText(hidesConstants: true))
   }
 
-  /// Whether the instance was cleared for this role under the policy that `policy` would return without a request.
-  private func isCleared(_ instance: PlanInstance, in scope: PlanningScope) -> Bool {
-    let session = session
-    guard let known = instance.clearance, session.currentTransaction?.changesPolicy != true else { return false }
-    if !withBytes(known.scope, scope.bytesWithUsers, { $0.baseAddress == $1.baseAddress }) {
-      guard known.scope.hasSameBytes(as: scope.bytesWithUsers) else { return false }
-      // Another session has left the clearance. From now on, the addresses show that the bytes are equal.
-      instance.clearance = PlanInstance.Clearance(policyVersion: known.policyVersion, scope: scope.bytesWithUsers)
-    }
-    guard scope.needsPolicy else { return known.policyVersion == nil }
-    return node.engine.policies.hasLease(onVersion: known.policyVersion, at: node.host.now)
+  /// Whether a clearance is for this role, and for the policy that `policy` would return without a request.
+  private func holds(_ clearance: PlanClearance, in scope: PlanningScope) -> Bool {
+    guard session.currentTransaction?.changesPolicy != true, clearance.isFor(scope) else { return false }
+    guard scope.needsPolicy else { return clearance.policyVersion == nil }
+    return node.engine.policies.hasLease(onVersion: clearance.policyVersion, at: node.host.now)
   }
 
-  /// Returns whether the session may run a plan without an audit record. The instance remembers that for one policy and role.
-  @inline(never) private func clear(_ instance: PlanInstance, in scope: PlanningScope) throws -> Bool {
+  /// Returns whether the session may run a plan without an audit record. The statement remembers that for one policy and role.
+  @inline(never) private func clear(_ plan: StatementPlan, of statement: PreparedStatement, in scope: PlanningScope)
+    throws -> Bool
+  {
     let policy = try policy()
-    let requirements = instance.plan.requirements
+    let requirements = plan.requirements
     guard !needsCheck(requirements) || unmet(requirements, in: policy) == nil,
       requirements.allSatisfy({ policy.audited(on: $0.object).isDisjoint(with: $0.privileges) })
     else { return false }
-    instance.clearance = PlanInstance.Clearance(policyVersion: policy.version, scope: scope.bytesWithUsers)
+    statement.keep(PlanClearance(policyVersion: policy.version, scope: scope), for: plan)
     return true
   }
 

@@ -318,7 +318,7 @@ final class StatementDispatcher {
       try session.node.refreshDirectory()
       transaction.hasDirectoryOfSnapshot = transaction.storage.isolation != .readCommitted
     }
-    if plan.leafRoutes != nil { plan = statement.narrow(plan, for: parameters, session.statement) }
+    if plan.leafRoutes != nil { plan = statement.narrow(plan, for: parameters, session) }
     try transaction.prepare(for: plan)
     // The result is assembled last, because returning a variable would copy it.
     var tag = CommandTag(statement.kind == .insert ? "INSERT 0" : plan.verb)

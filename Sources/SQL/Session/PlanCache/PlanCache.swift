@@ -10,8 +10,10 @@ package struct PlanCacheStatistics: Sendable {
   /// The times that a statement has taken its plan from the cache, and that one had to be planned.
   package var hits = 0
   package var misses = 0
-  /// The approximate memory of all entries.
+  /// The approximate memory of all entries, without their operators.
   package var bytes = 0
+  /// The approximate memory of the compiled operators of their plans.
+  package var operatorBytes = 0
 }
 
 /// A plan that the sessions of a lane share.
@@ -23,12 +25,16 @@ final class SharedPlan: @unchecked Sendable {
   /// resolve to the former in this scope.
   let parameterTypes: [SQLType]
   let declaredTypes: [SQLType]?
-  /// The approximate memory without the instances, in bytes.
+  /// The approximate memory without the operators, in bytes.
   let byteCount: Int
+  /// They are closed when the plan leaves the cache.
+  let operators: PlanOperators
 
   // The cache's lock protects these.
   fileprivate var isCached = false
-  fileprivate var idle: [(instance: PlanInstance, byteCount: Int)] = []
+  fileprivate var operatorBytes = 0
+  /// The most recent one that a session has got.
+  fileprivate var clearance: PlanClearance?
 
   init(
     _ plan: StatementPlan, _ template: LiteralTemplate, scope: PlanningScope.Key, parameterTypes: [SQLType],
@@ -40,6 +46,7 @@ final class SharedPlan: @unchecked Sendable {
     self.parameterTypes = parameterTypes
     self.declaredTypes = declaredTypes
     self.byteCount = byteCount
+    operators = PlanOperators(plan)
   }
 
   func isValid(in current: PlanningScope) -> Bool {
@@ -53,14 +60,17 @@ final class SharedPlan: @unchecked Sendable {
 
 /// The statements that the sessions of a lane have run recently, and their plans (Docs/Decisions/0094).
 ///
-///     StatementShape ─► Entry ─► SharedPlan, one for each scope, list of parameter types, ─► idle PlanInstances
+///     StatementShape ─► Entry ─► SharedPlan, one for each scope, list of parameter types, ─► PlanOperators
 ///                                and choice of the values on which a plan depends
 ///
 /// The cache only saves work: a statement that finds nothing suitable parses and plans its own text. Entries are evicted by the
 /// clock algorithm.
 ///
-/// Invariant: `statistics.bytes` is the memory of all entries, plans and idle instances, and exceeds `capacity` only until
-/// the call that has added something returns.
+/// The operators count against the pool of statements, as they would if each session had its own. They are dropped, with their plans,
+/// as soon as a statement lacks memory.
+///
+/// Invariant: `statistics` has the memory of all entries and of their operators. These exceed their capacities only until the call
+/// that has added something returns.
 final class PlanCache: Sendable {
   /// What is known about the texts of one shape, each of which is a single statement.
   final class Entry: @unchecked Sendable {
@@ -87,6 +97,13 @@ final class PlanCache: Sendable {
       self.margins = margins
     }
 
+    /// Returns whether a statement has found the entry or run one of its plans since the last call.
+    fileprivate func resetUse() -> Bool {
+      var isUsed = exchange(&wasUsed, with: false)
+      for plan in plans where plan.operators.resetUse() { isUsed = true }
+      return isUsed
+    }
+
     fileprivate var byteCount: Int {
       512 + 2 * shape.count + (utility?.text.count ?? 0) * PreparedStatement.retainedBytesPerByte
     }
@@ -105,17 +122,18 @@ final class PlanCache: Sendable {
     mutating func removePlans(of entry: Entry, where isRemoved: (SharedPlan) -> Bool) {
       for plan in entry.plans where isRemoved(plan) {
         plan.isCached = false
-        statistics.bytes -= plan.idle.reduce(plan.byteCount) { $0 + $1.byteCount }
+        statistics.bytes -= plan.byteCount
+        statistics.operatorBytes -= exchange(&plan.operatorBytes, with: 0)
         removed.append(plan)
       }
       entry.plans.removeAll { !$0.isCached }
     }
 
-    mutating func evict(toBytes capacity: Int) {
-      while statistics.bytes > capacity {
+    mutating func evict(toBytes capacity: Int, operatorBytes operatorCapacity: Int) {
+      while statistics.bytes > capacity || statistics.operatorBytes > operatorCapacity {
         if hand >= clock.count { hand = 0 }
         guard let entry = entries[clock[hand]] else { preconditionFailure("the clock lists the entries") }
-        if !exchange(&entry.wasUsed, with: false) {
+        if !entry.resetUse() {
           removePlans(of: entry) { _ in true }
           statistics.bytes -= entry.byteCount
           entries[clock[hand]] = nil
@@ -129,14 +147,21 @@ final class PlanCache: Sendable {
 
   /// In bytes.
   private let capacity: Int
+  private var operatorCapacity: Int { 3 * capacity }
+  private let memory: MemoryPool
   private let state = SessionMutex(State())
 
   /// The plans of one entry: in all, and for one scope.
   private static let plansMax = 128
   private static let variantsMax = 16
-  private static let idleInstancesMax = 64
 
-  init(capacity: Int) { self.capacity = capacity }
+  init(capacity: Int, operatorsIn memory: MemoryPool) {
+    self.capacity = capacity
+    self.memory = memory
+    memory.addCache { [weak self] in self?.removeOperators() ?? false }
+  }
+
+  deinit { memory.addCached(-statistics.operatorBytes) }
 
   var statistics: PlanCacheStatistics { state.withLock { $0.statistics } }
   /// A larger plan is not shared.
@@ -156,9 +181,16 @@ final class PlanCache: Sendable {
   /// Adds an entry unless its shape has one, and adds a plan to that.
   func add(_ new: Entry, plan: SharedPlan?) {
     let hash = new.shape.withBytes { stableHash($0) }
+    if let plan {
+      let id = ObjectIdentifier(plan.operators.group)
+      plan.operators.group.onChange = { [weak self] in self?.recountOperators(id, ofShape: hash) }
+    }
     update { state in
       let entry = state.entries[hash] ?? new
-      guard entry.shape.hasSameBytes(as: new.shape), entry.kind == new.kind else { return }
+      guard entry.shape.hasSameBytes(as: new.shape), entry.kind == new.kind else {
+        if let plan { state.removed.append(plan) }
+        return
+      }
       if entry === new {
         state.entries[hash] = new
         state.clock.append(hash)
@@ -196,38 +228,48 @@ final class PlanCache: Sendable {
     }
   }
 
+  /// Returns whether that has released memory.
+  private func removeOperators() -> Bool {
+    guard statistics.operatorBytes > 0 else { return false }
+    update { $0.evict(toBytes: capacity, operatorBytes: 0) }
+    return true
+  }
+
   private func update(_ change: (inout State) -> Void) {
     let removed = state.withLock { state in
+      let earlier = state.statistics.operatorBytes
       change(&state)
-      state.evict(toBytes: capacity)
+      state.evict(toBytes: capacity, operatorBytes: operatorCapacity)
+      memory.addCached(state.statistics.operatorBytes - earlier)
       return exchange(&state.removed, with: [])
     }
-    withExtendedLifetime(removed) {}
+    for plan in removed { plan.operators.close() }
   }
 
   func countMiss() { state.withLock { $0.statistics.misses += 1 } }
 
-  /// Returns an instance of a plan that a statement has found, and counts the hit.
-  func takeInstance(of shared: SharedPlan) -> PlanInstance {
-    let idle = state.withLock { state -> PlanInstance? in
+  /// Counts that a statement has found a plan, and returns the plan's most recent clearance.
+  func countHit(on shared: SharedPlan) -> PlanClearance? {
+    state.withLock { state in
       state.statistics.hits += 1
-      guard shared.isCached, let last = shared.idle.popLast() else { return nil }
-      state.statistics.bytes -= last.byteCount
-      return last.instance
+      return shared.clearance
     }
-    return idle ?? PlanInstance(shared.plan)
   }
 
-  /// Keeps an instance that its statement no longer needs, if it is idle and there is space.
-  func keep(_ instance: PlanInstance, of shared: SharedPlan) {
-    guard instance.isIdle else { return }
-    let bytes = instance.byteCount
-    let needsEviction = state.withLock { state in
-      guard shared.isCached, shared.idle.count < Self.idleInstancesMax, bytes <= planBytesMax else { return false }
-      shared.idle.append((instance, bytes))
-      state.statistics.bytes += bytes
-      return state.statistics.bytes > capacity
+  func keep(_ clearance: PlanClearance, for shared: SharedPlan) {
+    _ = state.withLock { _ in exchange(&shared.clearance, with: clearance) }
+  }
+
+  /// Counts the present size of a plan's operators. A plan whose operators have outgrown their own limits leaves the cache, so that
+  /// new statements can share others.
+  private func recountOperators(_ group: ObjectIdentifier, ofShape hash: UInt64) {
+    update { state in
+      guard let entry = state.entries[hash],
+        let plan = entry.plans.first(where: { ObjectIdentifier($0.operators.group) == group })
+      else { return }
+      let bytes = plan.operators.byteCount
+      state.statistics.operatorBytes += bytes - exchange(&plan.operatorBytes, with: bytes)
+      if plan.operators.isClosed { state.removePlans(of: entry) { $0 === plan } }
     }
-    if needsEviction { update { _ in } }
   }
 }

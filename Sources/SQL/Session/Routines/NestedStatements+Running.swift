@@ -105,7 +105,7 @@ extension NestedStatements {
       session.statement.tablesInUse = plan.routineCalls.tablesInUse
       transaction.definitionReads?.note(plan)
     } else {
-      if plan.leafRoutes != nil { plan = statement.narrow(plan, for: values, session.statement) }
+      if plan.leafRoutes != nil { plan = statement.narrow(plan, for: values, session) }
       try transaction.prepare(for: plan)
       session.statement.locksLater = mayLockLater(plan, of: statement, in: frame)
     }

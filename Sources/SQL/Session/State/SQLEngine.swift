@@ -132,7 +132,7 @@ package final class SQLEngine: Sendable {
     memory = budget.memory
     resultCache = ResultCache(capacity: resultCacheBytes)
     self.codeCache = codeCache ?? CodeCache(in: budget.memory)
-    plans = PlanCache(capacity: planCacheBytes - planCacheBytes / 4)
+    plans = PlanCache(capacity: planCacheBytes - planCacheBytes / 4, operatorsIn: budget.memory)
     systemRows = SystemRowCache(capacity: planCacheBytes / 4)
     self.catalogBudget = catalogBudget
     catalogs = LaneCatalogs(catalogBudget, plans: plans)

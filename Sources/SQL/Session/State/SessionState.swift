@@ -47,6 +47,7 @@ package final class SessionState: CatalogContext {
   package internal(set) var lastCommit: Timestamp?
 
   private(set) lazy var regularExpressions = RegularExpressionCache(memory)
+  private(set) lazy var leafSelector = LeafSelector()
   private(set) lazy var parsedArguments = ParsedArguments()
   package private(set) lazy var textSearch = TextSearchCache()
 

@@ -59,6 +59,8 @@ package final class PreparedStatement {
 
   private var planned: KeptPlan?
   private var variants = PlanVariants()
+  /// The pool of the copy that `narrow` has returned, until `start`.
+  private var selectedLeaves: OperatorPool?
   /// The parameters of the most recent plan if it has any for literals, with nulls in place of the statement's own.
   private var literalValues: [Datum] = []
   /// The engine whose cache has the plan. The session may have moved to another lane since.
@@ -66,8 +68,10 @@ package final class PreparedStatement {
 
   /// Pays for the text and the syntax. The statements of one text share it.
   private let memory: MemoryReservation
-  /// Pays for the instance, the values of the literals, and a plan that does not pay for itself because it is shared.
+  /// Pays for the values of the literals, for operators that are not shared, and for a plan that does not pay for itself because it is.
   private var planMemory: MemoryReservation?
+  /// The part of that for the operators of the most recent plan.
+  private var paidOperatorBytes = 0
   /// Pays for the name and the description of a named statement.
   private var registration: MemoryReservation?
   /// When a named statement was prepared, in microseconds since 2000, and whether PREPARE rather than Parse did so.
@@ -97,8 +101,6 @@ package final class PreparedStatement {
     self.memory = memory
     self.engine = engine
   }
-
-  deinit { releasePlan() }
 
   // MARK: - Parsing
 
@@ -367,7 +369,7 @@ package final class PreparedStatement {
   package func plan(_ session: SessionState, for parameters: [Datum] = []) throws -> StatementPlan {
     let scope = session.planningScope()
     if planned?.scope !== scope { try replan(in: scope, session) }
-    guard let plan = planned?.instance.plan else { return try makePlan(in: scope, parameters, session) }
+    guard let plan = planned?.plan else { return try makePlan(in: scope, parameters, session) }
     if planned?.needsPreparation == true { return try prepare(plan, in: scope, parameters, session) }
     return plan
   }
@@ -387,7 +389,7 @@ package final class PreparedStatement {
     }
     if !serves(kept, literalValues), let old = planned.take() {
       let found = variants.position(where: serves).map { variants.remove(at: $0) }
-      variants.add((old, literalValues), evictingTo: engine.plans)
+      variants.add((old, literalValues))
       if let found {
         planned = found.kept
         planned?.scope = scope
@@ -397,7 +399,7 @@ package final class PreparedStatement {
       }
     }
     if planned?.isLarge == true { session.leaveLane() }
-    return try planned?.instance.plan ?? makePlan(in: scope, parameters, session)
+    return try planned?.plan ?? makePlan(in: scope, parameters, session)
   }
 
   private static func hasCurrentPolicies(_ plan: StatementPlan, _ session: SessionState) -> Bool {
@@ -461,9 +463,8 @@ package final class PreparedStatement {
   private func install(_ shared: SharedPlan, _ values: [Datum], in scope: PlanningScope, _ session: SessionState) throws
   {
     literalValues = values
-    planned = KeptPlan(
-      scope: scope, instance: engine.plans.takeInstance(of: shared), shared: shared,
-      isLarge: shared.byteCount > Self.lanePlanBytesMax)
+    planned = KeptPlan(shared.plan, in: scope, shared: shared, isLarge: shared.byteCount > Self.lanePlanBytesMax)
+    planned?.clearance = engine.plans.countHit(on: shared)
     try chargePlan(session)
   }
 
@@ -499,8 +500,8 @@ package final class PreparedStatement {
       && session.planningScope().key.matches(scope.key)
     if isKept {
       let shared = share(plan, literals.template, bytes: bytes, in: scope, session)
-      planned = KeptPlan(
-        scope: scope, instance: PlanInstance(plan), shared: shared, isLarge: bytes > Self.lanePlanBytesMax)
+      planned = KeptPlan(plan, in: scope, shared: shared, isLarge: bytes > Self.lanePlanBytesMax)
+      planned?.isUntried = shared != nil
     }
     try chargePlan(session)
     return plan
@@ -581,19 +582,27 @@ package final class PreparedStatement {
     let reservation = planMemory ?? MemoryReservation(session.memory)
     planMemory = reservation
     try reservation.resize(to: bytes)
+    paidOperatorBytes = planned?.ownOperatorBytes ?? 0
   }
 
   func releasePlan() {
-    planned.take()?.release(to: engine.plans)
-    variants.release(to: engine.plans)
+    planned = nil
+    selectedLeaves = nil
+    variants.removeAll()
   }
 
   // MARK: - Running
 
-  /// Returns what is kept for `plan` between executions, and the scope in which it runs.
-  func instance(of plan: StatementPlan) -> (instance: PlanInstance, scope: PlanningScope)? {
-    guard let instance = planned?.instance, instance.plan === plan, let scope = planned?.scope else { return nil }
-    return (instance, scope)
+  /// Returns the most recent clearance for the plan that is kept, and the scope in which it runs. Returns nil for any other plan.
+  func clearance(of plan: StatementPlan) -> (clearance: PlanClearance?, scope: PlanningScope)? {
+    guard planned?.plan === plan, let scope = planned?.scope else { return nil }
+    return (planned?.clearance, scope)
+  }
+
+  func keep(_ clearance: PlanClearance, for plan: StatementPlan) {
+    guard planned?.plan === plan else { return }
+    planned?.clearance = clearance
+    if let shared = planned?.shared { engine.plans.keep(clearance, for: shared) }
   }
 
   /// Returns the values of all parameters of the most recent plan, given those of the statement's own.
@@ -606,13 +615,17 @@ package final class PreparedStatement {
   }
 
   /// Returns the copy of a plan for the leaves that these parameters select, or else the plan itself (Docs/Decisions/0205).
-  @inline(never) func narrow(_ plan: StatementPlan, for parameters: [Datum], _ context: StatementContext)
-    -> StatementPlan
-  {
-    let instance = instance(of: plan)?.instance
-    let plans = instance?.leafPlans ?? LeafPlans()
-    instance?.leafPlans = plans
-    return plans.select(for: plan, parameters: addingLiterals(to: parameters), context) ?? plan
+  @inline(never) func narrow(_ plan: StatementPlan, for parameters: [Datum], _ session: SessionState) -> StatementPlan {
+    selectedLeaves = session.leafSelector.select(
+      in: operators(of: plan) ?? PlanOperators(plan), parameters: addingLiterals(to: parameters), session.statement)
+    return selectedLeaves?.statement ?? plan
+  }
+
+  /// Returns nil unless the plan is the one that is kept.
+  @inline(__always) private func operators(of plan: StatementPlan) -> PlanOperators? {
+    guard planned?.plan === plan else { return nil }
+    if planned?.operators.isClosed == true { planned?.renewOperators() }
+    return planned?.operators
   }
 
   /// Starts the plan that `plan` has just returned, or a copy of it. A modification runs to completion here.
@@ -622,15 +635,27 @@ package final class PreparedStatement {
     for value in literalValues where value.byteCount > SQLLimits.smallValueBytes {
       context.noteValue(bytes: value.byteCount)
     }
-    guard let instance = planned?.instance, instance.plan === plan else {
-      guard let plans = planned?.instance.leafPlans, let instance = plans.selected, instance.plan === plan else {
-        return try Execution(plan, parameters: values, context)
-      }
-      if try plans.compileSelected(context) { try chargePlan(session) }
-      return try instance.start(parameters: values, context)
+    let leaves = selectedLeaves.take()
+    let isUntried = planned?.isUntried == true
+    if isUntried { planned?.isUntried = false }
+    guard let pool = leaves?.statement === plan ? leaves : isUntried ? nil : operators(of: plan)?.root else {
+      return try Execution(plan, parameters: values, context)
     }
-    if try instance.compileIfNeeded(context) { try chargePlan(session) }
-    return try instance.start(parameters: values, context)
+    let instance = try pool.take(context)
+    planned?.operators.noteUse()
+    if planned?.ownOperatorBytes ?? 0 != paidOperatorBytes { try chargePlan(session, orReturn: instance, to: pool) }
+    return try Execution(instance, from: pool, parameters: values, context)
+  }
+
+  @inline(never) private func chargePlan(
+    _ session: SessionState, orReturn instance: CompiledPlan, to pool: OperatorPool
+  )
+    throws
+  {
+    do { try chargePlan(session) } catch {
+      pool.keep(instance)
+      throw error
+    }
   }
 
   /// Throws if the result's columns are not those that the client knows.

@@ -64,7 +64,7 @@ package final class TransactionLocks {
       areGrouped = false
       try lock(parent.table, parent.isWritten ? .share : .keyShare, at: location, as: catalog)
     }
-    binding.hasGroupedLeaves = areGrouped
+    if areGrouped { binding.noteGroupedLeaves() }
   }
 
   /// Whether the descriptor of each object that a plan names is locked, or will be by the plan.

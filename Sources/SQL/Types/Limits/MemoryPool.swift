@@ -59,6 +59,8 @@ package final class MemoryPool: Sendable {
   /// Excludes the reserve.
   fileprivate let total = Atomic(0)
   private let usedReserve = Atomic(0)
+  /// The part of `total` that `addCached` has counted.
+  private let cached = Atomic(0)
   /// Iterated only if followed by a sort.
   private let entries = SessionMutex([Holder: Entry]())
 
@@ -70,7 +72,10 @@ package final class MemoryPool: Sendable {
     shareMax = PoolUsage(limit: limit, total: 0, database: 0, role: 0).roleShare
   }
 
-  package var reservedBytes: Int { total.load(ordering: .relaxed) + usedReserve.load(ordering: .relaxed) }
+  /// Excludes the caches, which give way to statements.
+  package var reservedBytes: Int {
+    max(0, total.load(ordering: .relaxed) + usedReserve.load(ordering: .relaxed) - cached.load(ordering: .relaxed))
+  }
 
   /// A lower bound on what any role can still take, or nil if the pool is so full that it depends much on the role.
   var availableToAnyRole: Int? {
@@ -80,6 +85,13 @@ package final class MemoryPool: Sendable {
 
   /// Counts memory that is already in use and has no owner, also beyond the limit. A negative number releases it.
   package func overdraw(_ bytes: Int) { total.add(bytes, ordering: .relaxed) }
+
+  /// Like `overdraw`, for the memory of a cache that `addCache` has registered.
+  package func addCached(_ bytes: Int) {
+    guard bytes != 0 else { return }
+    overdraw(bytes)
+    cached.add(bytes, ordering: .relaxed)
+  }
 
   /// Registers a cache that has overdrawn the pool. Before a session fails for lack of memory, `empty` is called on that session's
   /// thread, and returns whether it has released anything.

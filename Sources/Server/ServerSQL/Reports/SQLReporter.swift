@@ -68,7 +68,9 @@ final class SQLReporter: SQLReports {
     let plans = sql.engine.planCacheStatistics
     page.counter("sql_plan_cache_hits_total", "Times that a statement used a shared plan.", UInt64(plans.hits))
     page.counter("sql_plan_cache_misses_total", "Times that a statement had to be planned.", UInt64(plans.misses))
-    page.gauge("sql_plan_cache_bytes", "Memory that shared plans hold.", UInt64(plans.bytes))
+    page.gauge(
+      "sql_plan_cache_bytes", "Memory that shared plans and their operators hold.",
+      UInt64(plans.bytes + plans.operatorBytes))
   }
 
   func addProcessMetrics(to page: inout Exposition) {
