@@ -17,7 +17,7 @@ extension Expression {
   /// Returns a condition on only these columns that follows from an OR, if each of its branches has such a condition.
   ///
   ///     (a = 1 AND b = 2) OR (a = 3 AND b = 4)   ─►   a = 1 OR a = 3
-  func weakened(to columns: Set<ColumnID>) -> Expression? {
+  func weakened(to columns: ColumnSet) -> Expression? {
     guard operation == .or, size < 10_000 else { return nil }
     var branches: [Expression] = []
     for branch in arguments {

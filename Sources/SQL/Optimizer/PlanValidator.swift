@@ -20,10 +20,10 @@ package struct PlanValidator {
 
   private mutating func check(_ table: CommonTable) throws {
     guard visited.insert(ObjectIdentifier(table)).inserted else { return }
-    try check(table.plan, returning: table.columns, given: Set(table.outerColumns))
+    try check(table.plan, returning: table.columns, given: ColumnSet(table.outerColumns))
   }
 
-  private mutating func check(_ plan: Plan, returning outputs: [ColumnID] = [], given outer: Set<ColumnID>) throws {
+  private mutating func check(_ plan: Plan, returning outputs: [ColumnID] = [], given outer: ColumnSet) throws {
     try StackGuard.check()
     try require(outputs, among: outer.union(plan.outputColumns))
     try require(plan.estimatedRows ?? 0 >= 0 && plan.cost?.total ?? 0 >= 0, "an estimate is invalid")
@@ -48,7 +48,7 @@ package struct PlanValidator {
     for expression in plan.expressions {
       try require(expression.freeColumns.sorted(), among: available)
       for subquery in expression.subqueries where visited.insert(ObjectIdentifier(subquery)).inserted {
-        try check(subquery.plan, returning: subquery.columns, given: Set(subquery.outerColumns))
+        try check(subquery.plan, returning: subquery.columns, given: ColumnSet(subquery.outerColumns))
       }
     }
   }
@@ -67,7 +67,7 @@ package struct PlanValidator {
     try require(conditions.allSatisfy { $0.type == .bool }, "a condition is not boolean")
   }
 
-  private func require(_ used: [ColumnID], among available: Set<ColumnID>) throws {
+  private func require(_ used: [ColumnID], among available: ColumnSet) throws {
     for id in used { try require(available.contains(id), "no input returns column \(id) (\(columns[id].name))") }
   }
 

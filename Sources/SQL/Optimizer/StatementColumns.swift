@@ -7,9 +7,9 @@ final class StatementColumns {
   private(set) var all: [ColumnInfo]
 
   /// The columns that are computed below a security barrier. Never iterated.
-  var guarded: Set<ColumnID> = []
+  var guarded: ColumnSet = []
   /// The columns that `DeriveConstants` has restricted to one value on both sides of an equality. Never iterated.
-  var constants: Set<ColumnID> = []
+  var constants: ColumnSet = []
 
   init(_ columns: [ColumnInfo]) { all = columns }
 

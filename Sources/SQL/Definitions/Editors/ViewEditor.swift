@@ -117,7 +117,7 @@ struct ViewEditor {
   /// Checks that a statement can be stored as its text, and returns what its names refer to.
   func references(of statement: StatementPlan, _ binder: Binder) throws -> [ViewDescriptor.Reference] {
     try editor.access.authorize(statement.requirements.filter { $0.object.kind == .schema })
-    var used: Set<ColumnID> = []
+    var used: ColumnSet = []
     statement.plan.forEachNested { node in
       used.formUnion(node.usedColumns)
       for expression in node.expressions { expression.forEach { if let column = $0.column { used.insert(column) } } }

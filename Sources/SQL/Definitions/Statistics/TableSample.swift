@@ -141,7 +141,7 @@ struct TableSample {
 
   /// Reads the medium values that the expressions use, and takes larger ones for null.
   private mutating func measureExpressions(of stored: [StoredRow]) throws {
-    let used = expressions.reduce(into: Set<ColumnID>()) { $0.formUnion($1.value.freeColumns) }
+    let used = expressions.reduce(into: ColumnSet()) { $0.formUnion($1.value.freeColumns) }
     let readAhead = ChunkReadAhead()
     var wanted: [[(column: Int, pointer: ValuePointer)]] = []
     for (row, number, _) in stored {

@@ -20,13 +20,13 @@ final class ColumnDemand {
   init(_ plan: Plan, below consumer: ColumnDemand) { source = .consumer(consumer, of: plan) }
 
   /// The columns that the node must return.
-  var ofOutput: Set<ColumnID>? {
+  var ofOutput: ColumnSet? {
     guard case .consumer(let consumer, _) = source else { return nil }
     return consumer.ofInputs
   }
 
   /// The columns that the node's inputs must return: those that it passes on, and those that it uses itself.
-  private(set) lazy var ofInputs: Set<ColumnID>? = computeDemandOfInputs()
+  private(set) lazy var ofInputs: ColumnSet? = computeDemandOfInputs()
 
   /// Returns the node's scan without the columns that only a sort needed, if the order of an index has replaced that sort. The scan
   /// then returns what the sort would have returned. Partitions are merged by these columns, and so keep them.
@@ -45,11 +45,11 @@ final class ColumnDemand {
     return scan
   }
 
-  private func computeDemandOfInputs() -> Set<ColumnID>? {
+  private func computeDemandOfInputs() -> ColumnSet? {
     switch source {
-    case .columns(let columns): return columns.map(Set.init)
+    case .columns(let columns): return columns.map { ColumnSet($0) }
     case .consumer(let consumer, let plan):
-      let passedOn: Set<ColumnID>? =
+      let passedOn: ColumnSet? =
         switch plan.operation {
         // These compare and replace whichever columns of their tables the input has.
         case .lock, .modify: nil

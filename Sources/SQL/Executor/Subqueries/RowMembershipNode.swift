@@ -45,7 +45,7 @@ final class RowMembershipNode: ExpressionNode {
   /// Returns nil unless the test consists of equalities between the input and the subquery.
   init?(_ query: CompiledSubquery, test: Expression, from input: VectorSet, _ plans: PlanCompiler) throws {
     let subquery = query.subquery
-    let columns = Set(subquery.columns)
+    let columns = ColumnSet(subquery.columns)
     func isEquality(_ field: Expression) -> Bool {
       field.function?.comparison == .equal && field.arguments[0].freeColumns.isDisjoint(with: columns)
         && field.arguments[1].freeColumns.isSubset(of: columns)

@@ -84,9 +84,13 @@ struct VectorSet {
   }
 
   /// Returns a set with those columns that are needed, and only their vectors. Nil stands for all columns.
-  func restricted(to needed: Set<ColumnID>?) -> VectorSet {
+  func restricted(to needed: ColumnSet?) -> VectorSet {
     guard let needed else { return self }
     var set = VectorSet([])
+    let count = columns.count(where: needed.contains)
+    set.columns.reserveCapacity(count)
+    set.positions.reserveCapacity(count)
+    set.vectors.reserveCapacity(count)
     var newPositions = [Int?](repeating: nil, count: vectors.count)
     for (column, position) in zip(columns, positions) where needed.contains(column) {
       let newPosition = newPositions[position] ?? set.vectors.count

@@ -16,7 +16,7 @@ import FSSQLTypes
 struct JoinGraph {
   struct Input {
     let plan: Plan
-    let columns: Set<ColumnID>
+    let columns: ColumnSet
     /// The kind of the join whose right input this is, or `inner`.
     let kind: JoinKind
     /// Whether it uses the columns of other inputs.
@@ -92,7 +92,7 @@ struct JoinGraph {
   }
 
   /// Returns the inputs that return any of these columns, in ascending order.
-  private func inputs(returning columns: Set<ColumnID>) -> [Int] { Set(columns.compactMap { sources[$0] }).sorted() }
+  private func inputs(returning columns: ColumnSet) -> [Int] { Set(columns.compactMap { sources[$0] }).sorted() }
 
   // MARK: - Inputs
 
@@ -132,7 +132,8 @@ struct JoinGraph {
     for column in columns where sources[column] == nil { sources[column] = inputs.count }
     inputs.append(
       Input(
-        plan: plan, columns: Set(columns), kind: kind, isLateral: !used.isEmpty, hasEffects: Self.hasEffects(plan),
+        plan: plan, columns: ColumnSet(columns), kind: kind, isLateral: !used.isEmpty,
+        hasEffects: Self.hasEffects(plan),
         predecessors: used))
   }
 

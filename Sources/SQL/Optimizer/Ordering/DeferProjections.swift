@@ -15,7 +15,7 @@ struct DeferProjections {
   /// Returns nil if nothing is saved.
   init?(_ input: Plan, sortedBy keys: [SortColumn]) {
     var base = input
-    var needed = Set(keys.map { $0.column })
+    var needed = ColumnSet(keys.map { $0.column })
     var kept: [(projections: [Projection], rules: RuleSet)] = []
     while case .project(let projections) = base.operation, !projections.contains(where: { $0.value.isVolatile }) {
       let used = projections.filter { needed.contains($0.column) }

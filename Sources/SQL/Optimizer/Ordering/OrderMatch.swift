@@ -28,7 +28,7 @@ extension SortColumn {
   }
 
   /// The columns that a plan must have in order to provide this key.
-  var freeColumns: Set<ColumnID> { value?.freeColumns ?? [column] }
+  var freeColumns: ColumnSet { value?.freeColumns ?? [column] }
 
   /// The column, unless the key is computed.
   var plainColumn: ColumnID? { value == nil ? column : nil }

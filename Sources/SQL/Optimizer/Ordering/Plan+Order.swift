@@ -25,11 +25,11 @@ extension Plan {
     case .hashedRows(let node): return match(order, ifSortedBy: node.order)
     case .join(let join):
       if join.isLateral, join.kind == .inner, inputs[0].readsOneRow {
-        return inputs[1].match(PlanGoal.prefix(of: order, using: Set(inputs[1].outputColumns)))
+        return inputs[1].match(PlanGoal.prefix(of: order, using: ColumnSet(inputs[1].outputColumns)))
       }
       guard join.keepsOrder else { return OrderMatch() }
       let equalities = join.kind == .inner ? join.keys : []
-      return inputs[0].match(PlanGoal.prefix(of: order, using: Set(inputs[0].outputColumns), equalities))
+      return inputs[0].match(PlanGoal.prefix(of: order, using: ColumnSet(inputs[0].outputColumns), equalities))
     // Hash tables reorder rows when they spill, and a locked row may have changed.
     case .values, .catalogScan, .functions, .barrier, .distinct(_, isSorted: false), .recursion,
       .workTable,

@@ -80,7 +80,7 @@ struct PlanGoal {
   /// Returns the leading keys of an order that can be computed from some columns. A key may be replaced by a value that equals it
   /// in every row.
   static func prefix(
-    of order: [SortColumn], using columns: Set<ColumnID>, _ equalities: [(left: Expression, right: Expression)] = []
+    of order: [SortColumn], using columns: ColumnSet, _ equalities: [(left: Expression, right: Expression)] = []
   ) -> [SortColumn] {
     var prefix: [SortColumn] = []
     for key in order {

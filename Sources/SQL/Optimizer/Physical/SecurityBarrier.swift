@@ -33,7 +33,7 @@ struct SecurityBarrier {
 
   /// Returns whether a condition on the rows of a scan may narrow that scan. `guards` are the conditions that precede it.
   static func mayNarrow(_ scan: Scan, by condition: Expression, after guards: [Expression]) -> Bool {
-    condition.isLeakproof(for: Set(scan.columns)) || valuesToPin(in: guards, of: scan) != nil
+    condition.isLeakproof(for: ColumnSet(scan.columns)) || valuesToPin(in: guards, of: scan) != nil
   }
 
   /// Returns an optimized plan with further conditions, which see only the rows that the plan returns.
@@ -42,8 +42,8 @@ struct SecurityBarrier {
       return plan.filtered(by: conditions)
     }
     let renames: [[Projection]] = projections.reversed().map { $0.filter { $0.value.column != nil } }
-    let projected = Set(projections.joined().map { $0.column })
-    let rowColumns = Set(original.columns)
+    let projected = ColumnSet(projections.joined().map { $0.column })
+    let rowColumns = ColumnSet(original.columns)
     let values = Self.valuesToPin(in: guards, of: original)
     var narrowing: [Expression] = []
     var above: [Expression] = []
@@ -75,7 +75,7 @@ struct SecurityBarrier {
   ///
   /// Only a whole condition or an operand of its comparison is pinned. A value within OR or CASE may not be meant to be computed.
   private static func valuesToPin(in guards: [Expression], of scan: Scan) -> [Expression]? {
-    let rowColumns = Set(scan.columns + scan.outputColumns + scan.hiddenColumns.all)
+    let rowColumns = ColumnSet(scan.columns + scan.outputColumns + scan.hiddenColumns.all)
     var values: [Expression] = []
     for condition in guards {
       let isComparison = condition.appliedFunction?.comparison != nil && condition.isHarmlessOperation
@@ -120,7 +120,7 @@ extension Expression {
 
   /// Whether PostgreSQL lets a condition precede a policy, because it passes the columns of the row only to leakproof functions
   /// (`contain_leaked_vars` in src/backend/optimizer/util/clauses.c). Its other parts may fail.
-  fileprivate func isLeakproof(for rowColumns: Set<ColumnID>) -> Bool {
+  fileprivate func isLeakproof(for rowColumns: ColumnSet) -> Bool {
     guard !isFixed(for: rowColumns) else { return true }
     let isSafe: Bool
     switch operation {
@@ -137,7 +137,7 @@ extension Expression {
 
   private var isDeclaredLeakproof: Bool { routine?.declared.isLeakproof == true && !isVolatile }
 
-  fileprivate func isFixed(for rowColumns: Set<ColumnID>) -> Bool {
+  fileprivate func isFixed(for rowColumns: ColumnSet) -> Bool {
     !isVolatile && freeColumns.isDisjoint(with: rowColumns)
   }
 }

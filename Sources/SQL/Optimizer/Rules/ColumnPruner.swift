@@ -8,7 +8,7 @@ struct ColumnPruner {
   private let environment: RuleEnvironment
   private let parts: StatementParts
   /// Never iterated.
-  private var used: Set<ColumnID>
+  private var used: ColumnSet
   private var isBelowBarrier = false
 
   static func prune(_ environment: RuleEnvironment) throws -> StatementParts {
@@ -22,7 +22,7 @@ struct ColumnPruner {
   private init(_ environment: RuleEnvironment) {
     self.environment = environment
     parts = StatementParts(of: environment.statement)
-    used = Set(environment.statement.outputs)
+    used = ColumnSet(environment.statement.outputs)
   }
 
   /// Works from the top down, so every use of a column is known before the node that produces it is reached.

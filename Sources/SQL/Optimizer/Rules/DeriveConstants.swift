@@ -91,7 +91,7 @@ struct DeriveConstants: LogicalRule {
 
   private mutating func propagate(within plan: Plan) throws {
     guard edges.contains(where: { fixed[$0.edge.from] != nil }) else { return }
-    let own = Set(plan.outputColumns)
+    let own = ColumnSet(plan.outputColumns)
     var earlierCount: Int
     repeat {
       try environment.context.checkInterrupt()
@@ -144,7 +144,8 @@ struct DeriveConstants: LogicalRule {
       let sides = condition.arguments[0].arguments
       let columns = sides.compactMap { $0.underlyingColumn }
       let isJoinKey = join.conditions.contains { key in
-        key.function?.comparison == .equal && Set(key.arguments.compactMap { $0.underlyingColumn }) == Set(columns)
+        key.function?.comparison == .equal
+          && ColumnSet(key.arguments.compactMap { $0.underlyingColumn }) == ColumnSet(columns)
       }
       guard columns.count == 2, isJoinKey, zip(inputs, columns).allSatisfy({ $0.outputColumns.contains($1) }) else {
         continue

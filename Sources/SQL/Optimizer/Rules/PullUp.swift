@@ -29,7 +29,7 @@ struct PullUp: LogicalRule {
   private let environment: RuleEnvironment
   /// The columns that lateral items and the subqueries of conditions use. They cannot be replaced by their values there, and so
   /// must be computed below the join. Never iterated.
-  private var pinned: Set<ColumnID> = []
+  private var pinned: ColumnSet = []
 
   private static let valueSizeMax = 100
 
@@ -152,7 +152,7 @@ struct PullUp: LogicalRule {
 
   private func makeNullable(_ item: inout Item) {
     guard !item.projections.isEmpty else { return }
-    let own = Set(item.core.outputColumns)
+    let own = ColumnSet(item.core.outputColumns)
     let computed = item.projections.indices.filter { item.projections[$0].value.column.map(own.contains) != true }
     let constant = Expression(.bool(true), type: .bool)
     guard !computed.isEmpty, case let hasMatch = environment.columns.add(like: constant), let marker = hasMatch.column

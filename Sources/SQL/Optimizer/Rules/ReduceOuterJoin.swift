@@ -42,7 +42,7 @@ struct ReduceOuterJoin: LogicalRule {
     var inputs = originalInputs
     func needsRow(of input: Plan) -> Bool {
       guard !conditions.isEmpty else { return false }
-      let columns = Set(input.outputColumns)
+      let columns = ColumnSet(input.outputColumns)
       return conditions.contains { $0.rejectsNulls(of: columns) && !$0.isVolatile }
     }
     // `GroupingBinder` joins its table of sets in this way, in order to keep it on the right.

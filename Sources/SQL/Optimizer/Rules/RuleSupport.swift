@@ -35,7 +35,7 @@ extension Plan {
 
 extension Expression {
   /// Whether this condition cannot be true for a row in which all of some columns are null.
-  func rejectsNulls(of columns: Set<ColumnID>) -> Bool {
+  func rejectsNulls(of columns: ColumnSet) -> Bool {
     func isNull(_ value: Expression) -> Bool { value.isNull { $0.column.map(columns.contains) ?? false } }
     switch operation {
     case .and: return arguments.contains { $0.rejectsNulls(of: columns) }

@@ -26,7 +26,7 @@ struct CorrelatedFilter {
   private(set) var keys: [Key] = []
   private(set) var sourceConditions: [Expression] = []
   private var remainingConditions: [Expression] = []
-  private let outerColumns: Set<ColumnID>
+  private let outerColumns: ColumnSet
 
   /// If a key has more rows, a direct plan that uses an index is kept. Its request then costs little beside its rows, it may need
   /// only a few of them, and the shards may aggregate them.
@@ -42,10 +42,10 @@ struct CorrelatedFilter {
   /// of a join, which could then no longer use an index.
   init?(_ own: [Expression], inherited: [Expression], over input: Plan) {
     guard own.contains(where: Self.comparesColumns) else { return nil }
-    let columns = Set(input.outputColumns)
+    let columns = ColumnSet(input.outputColumns)
     self.input = input
     conditions = own + inherited
-    outerColumns = Set(conditions.flatMap(\.freeColumns)).subtracting(columns)
+    outerColumns = ColumnSet(conditions.flatMap(\.freeColumns)).subtracting(columns)
     guard !outerColumns.isEmpty else { return nil }
     for (position, condition) in conditions.enumerated() {
       if condition.hasSubquery {

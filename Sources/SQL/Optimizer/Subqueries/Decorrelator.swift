@@ -158,7 +158,7 @@ extension Expression {
 
 extension Join {
   /// Returns the sides of an equality, if one uses only columns of the left input, and the other only those of the right.
-  static func key(_ condition: Expression, left: Set<ColumnID>, right: Set<ColumnID>) -> (
+  static func key(_ condition: Expression, left: ColumnSet, right: ColumnSet) -> (
     left: Expression, right: Expression
   )? {
     guard condition.function?.comparison == .equal, !condition.isVolatile else { return nil }
@@ -175,7 +175,7 @@ extension Join {
 
 extension Plan {
   /// Removes the conditions that use outer columns. Returns nil if anything else uses them.
-  func separatingConditions(on outer: Set<ColumnID>) -> (plan: Plan, conditions: [Expression])? {
+  func separatingConditions(on outer: ColumnSet) -> (plan: Plan, conditions: [Expression])? {
     guard !freeColumns.isDisjoint(with: outer) else { return (self, []) }
     func isLocal(_ expression: Expression) -> Bool { expression.freeColumns.isDisjoint(with: outer) }
     switch operation {

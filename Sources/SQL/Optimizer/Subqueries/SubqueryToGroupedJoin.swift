@@ -14,7 +14,7 @@ enum SubqueryToGroupedJoin {
     guard subquery.kind == .scalar, !subquery.outerColumns.isEmpty else { return nil }
     var top = subquery.plan
     var value = Expression(.column(subquery.columns[0]), type: .unknown)
-    let outer = Set(input.outputColumns)
+    let outer = ColumnSet(input.outputColumns)
     while case .project(let projections) = top.operation, !projections.contains(where: \.value.hasSubquery) {
       guard let inlined = value.inlining(projections) else { return nil }
       value = inlined
@@ -25,7 +25,7 @@ enum SubqueryToGroupedJoin {
       top.cannotFail,
       let (plan, correlated) = top.inputs[0].separatingConditions(on: outer), !correlated.isEmpty
     else { return nil }
-    let keys = correlated.compactMap { Join.key($0, left: outer, right: Set(plan.outputColumns)) }
+    let keys = correlated.compactMap { Join.key($0, left: outer, right: ColumnSet(plan.outputColumns)) }
     guard keys.count == correlated.count, !keys.contains(where: { Self.isIndexed($0.right, in: plan) }) else {
       return nil
     }

@@ -1,5 +1,6 @@
 import FSSQLPlanner
 import FSSQLSyntax
+import FSSQLTypes
 
 /// `subquery_to_semi_join`: turns IN, EXISTS or NOT EXISTS into a semi join or an anti join.
 ///
@@ -11,14 +12,14 @@ import FSSQLSyntax
 enum SubqueryToSemiJoin {
   /// `test` is the expression of the subquery. Returns the rows of `input` that satisfy it, or its negation.
   static func rewrite(_ test: Expression, isNegated: Bool, over input: Plan) -> Plan? {
-    let outer = Set(input.outputColumns)
+    let outer = ColumnSet(input.outputColumns)
     guard let subquery = test.subquery, subquery.kind == .exists || subquery.kind == .any && !isNegated,
       let (plan, correlated) = subquery.plan.separatingConditions(on: outer),
       !correlated.isEmpty || subquery.outerColumns.isEmpty
     else { return nil }
     let tests = test.arguments.flatMap { ($0.operation == .rowComparison ? $0.arguments[0] : $0).conjuncts }
     let conditions = correlated + tests
-    let inner = Set(plan.outputColumns)
+    let inner = ColumnSet(plan.outputColumns)
     let hasKey = conditions.contains { Join.key($0, left: outer, right: inner) != nil }
     // Without a key, the join still reads the subquery's rows only once, or finds them in an index.
     let comparesRows = correlated.contains { !$0.hasSubquery && !$0.freeColumns.isDisjoint(with: inner) }

@@ -10,12 +10,10 @@ extension Binder {
   func call(_ name: String, _ arguments: [Expression], isCollated: Bool = true) throws -> Expression {
     let types = arguments.map(\.type)
     let resolved = view?.resolution?.signature(of: name, for: types)
-    var overloads = Overloads(name: name, arguments: types, in: context.functions)
-    if let resolved { overloads.restrict(to: resolved) }
+    var overloads = Overloads(name: name, arguments: types, in: context.functions, stored: resolved)
     var candidates = overloads.resolve()
     if candidates.isEmpty, !operatorsAndCasts.isEmpty {
-      overloads = Overloads(name: name, arguments: types, in: context.functions)
-      if let resolved { overloads.restrict(to: resolved) }
+      overloads = Overloads(name: name, arguments: types, in: context.functions, stored: resolved)
       overloads.userCasts = UserOperators(self).implicitCasts
       candidates = overloads.resolve()
     }
@@ -194,7 +192,7 @@ extension Binder {
     guard !inputs.contains(where: \.returnsSet) else {
       throw SQLError.setNotAllowed(in: "calls of aggregates and window functions")
     }
-    let used = inputs.reduce(into: Set<ColumnID>()) { $0.formUnion($1.freeColumns) }
+    let used = inputs.reduce(into: ColumnSet()) { $0.formUnion($1.freeColumns) }
     if scope.level.windows.contains(where: { $0.calls.contains { used.contains($0.column) } }) {
       throw SQLError(
         syntax.window == nil ? .groupingError : .windowingError, "window function calls cannot be nested in other calls"

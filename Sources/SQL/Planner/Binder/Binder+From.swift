@@ -74,7 +74,7 @@ extension Binder {
   }
 
   static func rename(_ outputs: [Output], _ alias: Syntax.Alias?) throws -> [Output] {
-    guard let alias else { return outputs }
+    guard let alias, !alias.columns.isEmpty else { return outputs }
     guard alias.columns.count <= outputs.count else {
       throw SQLError(
         .invalidColumnReference,

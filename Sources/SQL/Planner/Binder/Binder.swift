@@ -359,7 +359,10 @@ package final class Binder {
   func newColumn(_ name: String, of qualifier: String? = nil, type: SQLType, modifier: Int32 = -1, depth: Int)
     -> ColumnID
   {
-    newColumn(name, of: qualifier, like: Expression(.null, type: type, modifier: modifier), depth: depth)
+    columns.append(
+      ColumnInfo(name: name, qualifier: qualifier, type: type, modifier: modifier, fields: [], depth: depth))
+    if usesCollations { inheritCollation(of: columns.count - 1, from: [Expression(.null, type: type)]) }
+    return columns.count - 1
   }
 
   /// Returns one of the `HiddenColumns`.
@@ -376,7 +379,9 @@ package final class Binder {
 
   /// Returns one column for each of the table's.
   func newColumns(of table: TableDescriptor, alias: String, depth: Int) -> [ColumnID] {
-    table.columns.map { newColumn($0, of: table, alias: alias, depth: depth) }
+    let all = table.columns
+    if columns.isEmpty { columns.reserveCapacity(2 * all.count + 8) }
+    return all.indices.map { newColumn(all[$0], of: table, alias: alias, depth: depth) }
   }
 
   func newColumn(_ column: ColumnDescriptor, of table: TableDescriptor, alias: String, depth: Int) -> ColumnID {

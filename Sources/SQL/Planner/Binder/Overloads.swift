@@ -28,11 +28,7 @@ struct Overloads<Target> {
     let arguments = arguments
     let known = arguments.filter { $0 != .unknown }
     let assumed = known.first.map { type in arguments.map { $0 == .unknown ? type : $0 } }
-    // A domain equals its base type, but a user's function can be overloaded on both.
-    func isExact(_ candidate: Candidate) -> Bool {
-      isOperator ? candidate.parameters == assumed : candidate.parameters.elementsEqual(arguments) { $0.oid == $1.oid }
-    }
-    if let exact = candidates.first(where: isExact) {
+    if let exact = candidates.first(where: { Self.isExact($0.parameters, for: arguments, isOperator: isOperator) }) {
       return [exact]
     }
     candidates = candidates.filter { [userCasts] in $0.accepts(arguments, userCasts) }
@@ -43,6 +39,14 @@ struct Overloads<Target> {
     guard candidates.count > 1, let assumed, Set(known).count == 1 else { return candidates }
     let fitting = candidates.filter { $0.accepts(assumed, userCasts) }
     return fitting.count == 1 ? fitting : candidates
+  }
+
+  /// An unknown operand is assumed to have the type of the other one. A domain equals its base type, but a user's function can be
+  /// overloaded on both.
+  fileprivate static func isExact(_ parameters: [SQLType], for arguments: [SQLType], isOperator: Bool) -> Bool {
+    guard isOperator else { return parameters.elementsEqual(arguments) { $0.oid == $1.oid } }
+    guard let known = arguments.first(where: { $0 != .unknown }) else { return false }
+    return parameters.elementsEqual(arguments) { $0 == ($1 == .unknown ? known : $1) }
   }
 
   /// Keeps the candidates with the most known arguments that match their parameters.
@@ -68,27 +72,31 @@ struct Overloads<Target> {
 }
 
 extension Overloads where Target == Function {
-  /// Chooses among the signatures of the function table.
-  init(name: String, arguments: [SQLType], in table: FunctionTable) {
+  /// Chooses among the signatures of the function table. If that still has the signature that a definition has `stored`, the others are
+  /// hidden.
+  init(name: String, arguments: [SQLType], in table: FunctionTable, stored: [Resolution.TypeKey]? = nil) {
     let hasSpecialArgument = arguments.contains { $0.revealsHiddenSignatures }
-    let candidates = table.named(name).compactMap { function -> Candidate? in
-      if function.needsSpecialArgument, !hasSpecialArgument { return nil }
-      if function.needsTypedArgument, !arguments.contains(function.parameters[0]) { return nil }
-      if function.needsRange, !arguments.contains(where: { $0.hasRanges }) { return nil }
+    var candidates: [Candidate] = []
+    var isOperator: Bool?
+    for function in table.named(name) {
+      if function.needsSpecialArgument, !hasSpecialArgument { continue }
+      if function.needsTypedArgument, !arguments.contains(function.parameters[0]) { continue }
+      if function.needsRange, !arguments.contains(where: { $0.hasRanges }) { continue }
       let extra = arguments.count - function.parameters.count
-      guard extra == 0 || extra > 0 && function.traits.contains(.variadic) else { return nil }
-      return Candidate(
-        function: function,
-        parameters: function.parameters
-          + (function.parameters.last.map { repeatElement($0, count: extra) } ?? repeatElement(.any, count: 0)))
+      guard extra == 0 || extra > 0 && function.traits.contains(.variadic) else { continue }
+      var parameters = function.parameters
+      if extra > 0, let last = parameters.last { parameters += repeatElement(last, count: extra) }
+      if isOperator == nil { isOperator = function.isOperator }
+      // The first exact match wins, so the other signatures need not be collected.
+      if stored == nil, Self.isExact(parameters, for: arguments, isOperator: isOperator == true) {
+        candidates = [Candidate(function: function, parameters: parameters)]
+        break
+      }
+      candidates.append(Candidate(function: function, parameters: parameters))
     }
-    self.init(candidates: candidates, arguments: arguments, isOperator: candidates.first?.function.isOperator ?? false)
-  }
-
-  /// Hides all signatures but the one that a definition has stored, unless the function table no longer has that one.
-  mutating func restrict(to parameters: [Resolution.TypeKey]) {
-    let stored = candidates.filter { $0.function.parameters.map(Resolution.TypeKey.init) == parameters }
-    if !stored.isEmpty { candidates = stored }
+    let same = stored.map { key in candidates.filter { $0.function.parameters.map(Resolution.TypeKey.init) == key } }
+    if let same, !same.isEmpty { candidates = same }
+    self.init(candidates: candidates, arguments: arguments, isOperator: isOperator ?? false)
   }
 }
 

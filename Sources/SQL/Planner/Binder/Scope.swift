@@ -10,7 +10,11 @@ package final class Scope {
     /// Set for a table that has no alias.
     var schema: String?
     /// Set for a table.
-    var scan: Scan?
+    var scan: Scan? {
+      get { scanBox?.scan }
+      set { scanBox = newValue.map(ScanBox.init) }
+    }
+    var scanBox: ScanBox?
     /// For a system table: the column `tableoid`, which `*` does not include.
     var tableOID: ColumnID?
     /// While a definition is printed: the placeholders for the other system columns.
@@ -30,6 +34,13 @@ package final class Scope {
     var isJoin = false
 
     var isNullable: Bool { presence != nil }
+  }
+
+  /// Ranges are copied often, and a scan has many references.
+  final class ScanBox {
+    let scan: Scan
+
+    init(_ scan: Scan) { self.scan = scan }
   }
 
   /// A query in a WITH clause.
@@ -132,8 +143,9 @@ package final class Scope {
   func add(_ range: Range) { add([range], visible: range.columns) }
 
   func add(_ ranges: [Range], visible: [Output]) {
-    self.ranges += ranges
-    self.visible += visible
+    // The first lists are shared with the caller instead of being copied.
+    if self.ranges.isEmpty { self.ranges = ranges } else { self.ranges += ranges }
+    if self.visible.isEmpty { self.visible = visible } else { self.visible += visible }
   }
 
   /// Returns a scope of the same query that also sees these items.
@@ -144,14 +156,18 @@ package final class Scope {
   }
 
   func range(named qualifiers: [String], at location: Int) throws -> Range? {
+    let alias = qualifiers.last
+    let schema = qualifiers.count > 1 ? qualifiers[qualifiers.count - 2] : nil
     for scope in chain {
-      let matches = scope.ranges.filter {
-        $0.alias == qualifiers.last && (qualifiers.count == 1 || $0.schema == qualifiers[qualifiers.count - 2])
+      var match: Int?
+      for position in scope.ranges.indices
+      where scope.ranges[position].alias == alias && (schema == nil || scope.ranges[position].schema == schema) {
+        guard match == nil else {
+          throw SQLError(.ambiguousAlias, "table reference \"\(alias ?? "")\" is ambiguous", at: location)
+        }
+        match = position
       }
-      guard matches.count < 2 else {
-        throw SQLError(.ambiguousAlias, "table reference \"\(matches[0].alias)\" is ambiguous", at: location)
-      }
-      if let match = matches.first { return match }
+      if let match { return scope.ranges[match] }
     }
     guard qualifiers == ["old"] || qualifiers == ["new"] else { return nil }
     return try chain.compactMap { $0.rowVersion }.first?(qualifiers[0])
@@ -167,11 +183,14 @@ package final class Scope {
 
   /// Throws 42702 if several columns have the name.
   static func find(_ name: String, in columns: [Output], at location: Int) throws -> Expression? {
-    let matches = columns.filter { $0.name == name }
-    guard matches.count < 2 else {
-      throw SQLError(.ambiguousColumn, "column reference \"\(name)\" is ambiguous", at: location)
+    var match: Int?
+    for position in columns.indices where columns[position].name == name {
+      guard match == nil else {
+        throw SQLError(.ambiguousColumn, "column reference \"\(name)\" is ambiguous", at: location)
+      }
+      match = position
     }
-    return matches.first?.value
+    return match.map { columns[$0].value }
   }
 
   /// Throws 42712 if two items have the same name.

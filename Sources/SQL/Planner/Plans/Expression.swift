@@ -176,9 +176,14 @@ package struct Expression: Equatable {
   private static let inlinedSizeMax = 1_000
 
   /// The columns that must be available to evaluate the expression.
-  package var freeColumns: Set<ColumnID> {
-    var used = Set<ColumnID>()
-    var bound = Set<ColumnID>()
+  package var freeColumns: ColumnSet {
+    if case .column(let id) = operation {
+      var only = ColumnSet()
+      only.insert(id)
+      return only
+    }
+    var used = ColumnSet()
+    var bound = ColumnSet()
     forEach { node in
       if let id = node.column { used.insert(id) }
       guard let subquery = node.subquery else { return }

@@ -24,7 +24,7 @@ package struct Plan {
     case projectSet([Projection])
     case join(Join)
     /// Returns the rows of the first input, or finds the same rows in a hash table of the second.
-    indirect case hashedRows(HashedRows)
+    case hashedRows(HashedRows)
     /// Returns the keys and the aggregates' columns. Without keys, there is always one row.
     case aggregate(keys: [ColumnID], [AggregateCall])
     /// The input is sorted by the partition and the order.
@@ -43,7 +43,7 @@ package struct Plan {
     case commonTable(CommonTable, [ColumnID])
     /// Locks rows. If one has changed since the snapshot, its new version passes through the steps, and must then satisfy the conditions.
     case lock([(scan: Scan, lock: RowLock)], steps: [JoinRecheck.Step], recheck: [Expression])
-    indirect case modify(Modification)
+    case modify(Modification)
   }
 
   package var operation: Operation
@@ -160,6 +160,17 @@ package struct Plan {
 
   /// The expressions of this node. Those of a scan's access are also in the filter above it.
   package var expressions: [Expression] {
+    switch operation {
+    case .filter(let conditions): conditions
+    case .project(let projections), .projectSet(let projections): projections.map { $0.value }
+    case .join(let join) where join.keys.isEmpty: join.conditions
+    case .scan, .catalogScan, .barrier, .sort, .distinct, .setOperation, .recursion, .workTable, .commonTable: []
+    default: updatedExpressions
+    }
+  }
+
+  /// The expressions that `updateExpressions` visits.
+  private var updatedExpressions: [Expression] {
     var copy = self
     var found = [Expression]()
     try? copy.updateExpressions { expression in
@@ -187,9 +198,9 @@ package struct Plan {
   }
 
   /// The columns of enclosing queries that the plan uses.
-  package var freeColumns: Set<ColumnID> {
-    var used = Set<ColumnID>()
-    var bound = Set<ColumnID>()
+  package var freeColumns: ColumnSet {
+    var used = ColumnSet()
+    var bound = ColumnSet()
     forEach { node in
       used.formUnion(node.usedColumns)
       for expression in node.expressions { used.formUnion(expression.freeColumns) }

@@ -34,7 +34,7 @@ final class GroupingBinder {
   /// The columns by which rows are grouped.
   private var columns: [ColumnID] = []
   /// The results of aggregates and window functions. Never iterated.
-  private let computed: Set<ColumnID>
+  private let computed: ColumnSet
   /// A subquery refers to a key by its source, so that column is defined again above the aggregation.
   private var redefinitions: [Projection] = []
   /// The aggregates that choose a value for a column that the primary key of an inheritance parent is taken to determine.
@@ -44,7 +44,7 @@ final class GroupingBinder {
     self.binder = binder
     self.scope = scope
     sets = groups.sets
-    computed = Set(scope.level.aggregates.map { $0.column } + scope.level.windowColumns)
+    computed = ColumnSet(scope.level.aggregates.map { $0.column } + scope.level.windowColumns)
     var projector = Projector(binder, depth: scope.depth)
     for (position, key) in groups.keys.enumerated() {
       let value = key.value

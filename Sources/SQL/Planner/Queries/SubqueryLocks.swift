@@ -15,7 +15,7 @@ struct SubqueryLocks {
   private(set) var recheck: [Expression] = []
   private var projections: [Projection] = []
   /// The columns of the items that the query locks, except for those that subqueries and lateral items use. Never iterated.
-  private var movable: Set<ColumnID> = []
+  private var movable: ColumnSet = []
 
   init() {}
 

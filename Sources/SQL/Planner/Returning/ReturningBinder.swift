@@ -29,7 +29,7 @@ final class ReturningBinder {
     defer { scope.rowVersion = nil }
     let outputs = try binder.bind(list, in: scope, clause: .returning)
     if changeColumns.readsOldRow {
-      let used: Set<ColumnID> = outputs.reduce(into: []) { $0.formUnion($1.value.freeColumns) }
+      let used: ColumnSet = outputs.reduce(into: []) { $0.formUnion($1.value.freeColumns) }
       changeColumns.old.removeAll { !used.contains($0.copy) }
     }
     return outputs

@@ -120,14 +120,18 @@ package struct StatementStatistics {
 
   /// Removes the least used tenth, as pg_stat_statements does, so that a flood of unique statements leaves the frequent ones.
   private mutating func evict() {
-    let ranks = entries.map { key, totals in
+    var ranks: [(usage: Double, number: UInt64, index: [Key: StatementTotals].Index)] = []
+    ranks.reserveCapacity(entries.count)
+    for index in entries.indices {
+      let totals = entries.values[index]
       let usage = totals.state.withLock { state in
         defer { state.usage *= 0.95 }
         return state.usage
       }
-      return (key: key, rank: (usage, totals.number))
+      ranks.append((usage, totals.number, index))
     }
-    for (key, _) in ranks.sorted(by: { $0.rank < $1.rank }).prefix(Self.entriesMax / 10) {
+    ranks.sort { $0.usage < $1.usage || $0.usage == $1.usage && $0.number < $1.number }
+    for key in ranks.prefix(Self.entriesMax / 10).map({ entries.keys[$0.index] }) {
       entries.removeValue(forKey: key)?.state.withLock { $0.isListed = false }
     }
   }

@@ -14,7 +14,7 @@ final class CoalescingOperator: UnaryOperator {
   private static let bytesMax = 256 << 10
 
   /// Returns only the `needed` columns. Nil stands for all.
-  init(_ input: Operator, needed: Set<ColumnID>?, combinesBatches: Bool = true) {
+  init(_ input: Operator, needed: ColumnSet?, combinesBatches: Bool = true) {
     self.combinesBatches = combinesBatches
     let source = input.output.restricted(to: needed)
     let rows = source.withNewVectors()

@@ -8,7 +8,7 @@ struct JoinColumns {
   let target: VectorSet
 
   /// Nil stands for all columns.
-  init(_ columns: Set<ColumnID>?, of side: VectorSet) {
+  init(_ columns: ColumnSet?, of side: VectorSet) {
     source = side.restricted(to: columns)
     target = source.withNewVectors()
   }

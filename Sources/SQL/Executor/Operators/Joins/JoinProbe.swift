@@ -61,7 +61,7 @@ final class JoinProbe {
     let numbers = join.keepsOrder ? [OrderedHashJoinOperator.rowNumber] : []
     let right = rightInput.restricted(to: plans.demand.ofInputs)
     let returned = plans.demand.ofOutput?.union(numbers)
-    let tested = join.conditions.reduce(into: Set<ColumnID>()) { $0.formUnion($1.freeColumns) }
+    let tested = join.conditions.reduce(into: ColumnSet()) { $0.formUnion($1.freeColumns) }
     let first: Singles = join.kind == .inner ? .nothing : join.kind == .semi ? .matched : .unmatched
     let second: Singles = join.kind == .full ? .unmatched : .nothing
     let keys = join.hashesLeft ? join.keys.map { (left: $0.right, right: $0.left) } : join.keys

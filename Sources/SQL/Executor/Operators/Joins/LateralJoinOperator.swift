@@ -42,7 +42,7 @@ final class LateralJoinOperator: UnaryOperator {
 
   /// `outerColumns` are the columns that the right input uses but does not produce. The keys of `tables` use only those.
   init(
-    _ join: Join, left: Operator, _ batches: LeftBatches, right: Operator, outerColumns: Set<ColumnID>,
+    _ join: Join, left: Operator, _ batches: LeftBatches, right: Operator, outerColumns: ColumnSet,
     tables: [HashedRowsOperator], _ plans: PlanCompiler
   ) throws {
     precondition(join.keys.isEmpty && join.kind != .full, "a lateral join tests the right rows of one left row")

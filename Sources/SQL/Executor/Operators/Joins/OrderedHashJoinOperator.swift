@@ -20,7 +20,7 @@ final class OrderedHashJoinOperator: UnaryOperator {
   init(_ node: Join, left: Operator, _ batches: LeftBatches, right: Operator, _ plans: PlanCompiler) throws {
     let join = try HashJoinOperator(node, left: NumberingOperator(left), batches, right: right, plans)
     let rows = join.output.withNewVectors()
-    let returned = Set(rows.columns).subtracting([Self.rowNumber])
+    let returned = ColumnSet(rows.columns).subtracting([Self.rowNumber])
     guard let position = rows.position(of: Self.rowNumber) else { preconditionFailure("the join returns the numbers") }
     let key = RowComparator.Key(position: position, order: SortOrder(isDescending: false, nullsFirst: false))
     self.join = join

@@ -59,7 +59,7 @@ final class SegmentReader: Operator {
   /// The size of the next batch. It starts with what the consumer wants, and then grows.
   private var batchRows = 0
 
-  init(_ input: Operator, keys: [ColumnID], needed: Set<ColumnID>?) {
+  init(_ input: Operator, keys: [ColumnID], needed: ColumnSet?) {
     let source = input.output.restricted(to: needed)
     let rows = source.withNewVectors()
     self.input = input

@@ -19,7 +19,7 @@ final class ProjectSetOperator: UnaryOperator {
   private var waiting = 0..<0
 
   /// The compiler is that for the input.
-  init(_ input: Operator, _ projections: [Projection], needed: Set<ColumnID>?, _ compiler: ExpressionCompiler) throws {
+  init(_ input: Operator, _ projections: [Projection], needed: ColumnSet?, _ compiler: ExpressionCompiler) throws {
     let computed = VectorSet(projections.map { $0.column })
     calls = try SetReturningCalls(projections.map { $0.value }, returnsRecords: true, compiler)
     combinesRows = projections.allSatisfy { $0.value.isImmutable }

@@ -13,7 +13,7 @@ import FSSQLTypes
 /// It must not apply to `WHERE b.v IS NULL` if `v` can be null, or is a row, for which IS NULL also tests the fields.
 enum LeftJoinToAntiJoin {
   /// Converts one join below a filter. `used` are the columns that are needed above that filter.
-  static func rewrite(_ conditions: [Expression], over input: Plan, used: Set<ColumnID>, _ rules: RuleLog) -> Plan? {
+  static func rewrite(_ conditions: [Expression], over input: Plan, used: ColumnSet, _ rules: RuleLog) -> Plan? {
     guard case .join = input.operation else { return nil }
     for (position, test) in conditions.enumerated() where test.operation == .isNull(isNegated: false) {
       guard let column = test.arguments[0].column, !test.arguments[0].type.isRow else { continue }
@@ -27,11 +27,11 @@ enum LeftJoinToAntiJoin {
     return nil
   }
 
-  private static func convert(_ original: Plan, nullIn column: ColumnID, used: Set<ColumnID>) -> Plan? {
+  private static func convert(_ original: Plan, nullIn column: ColumnID, used: ColumnSet) -> Plan? {
     guard case .join(var join) = original.operation, join.kind != .full else { return nil }
     var plan = original
     let right = plan.inputs[1]
-    let rightColumns = Set(right.outputColumns)
+    let rightColumns = ColumnSet(right.outputColumns)
     let condition = Expression.all(join.conditions)
     if rightColumns.contains(column), join.kind == .left {
       guard used.isDisjoint(with: rightColumns), condition.rejectsNulls(of: [column]) || isNeverNull(column, in: right),

@@ -9,7 +9,7 @@ import FSSQLTypes
 ///
 /// It must not apply to `SELECT k FROM (SELECT k, g FROM a UNION SELECT k, g FROM b) s`, which compares all columns.
 enum PruneUnusedResults {
-  static func rewrite(_ original: Plan, used: Set<ColumnID>, _ rules: RuleLog) -> Plan? {
+  static func rewrite(_ original: Plan, used: ColumnSet, _ rules: RuleLog) -> Plan? {
     var plan = original
     func needed(_ calls: [AggregateCall]) -> [AggregateCall]? {
       let kept = calls.filter { used.contains($0.column) || $0.function.definition != nil }

@@ -10,19 +10,19 @@ import FSSQLTypes
 ///
 /// It must not apply to `a LEFT JOIN b ON b.g = a.g`, or if the unique index is partial or deferrable.
 enum RemoveLeftJoin {
-  static func applies(to join: Join, right: Plan, used: Set<ColumnID>, _ rules: RuleLog) -> Bool {
+  static func applies(to join: Join, right: Plan, used: ColumnSet, _ rules: RuleLog) -> Bool {
     guard join.kind == .left, case let columns = right.outputColumns, used.isDisjoint(with: columns) else {
       return false
     }
-    return right.hasAtMostOneRow(per: join.conditions.fixedColumns(among: Set(columns))) && !right.hasEffects
+    return right.hasAtMostOneRow(per: join.conditions.fixedColumns(among: ColumnSet(columns))) && !right.hasEffects
       && !join.conditions.contains { $0.isVolatile } && rules.use(.removeLeftJoin)
   }
 }
 
 extension Array where Element == Expression {
   /// Returns those of some columns that these conditions make equal to a value which uses none of them.
-  fileprivate func fixedColumns(among columns: Set<ColumnID>) -> Set<ColumnID> {
-    var fixed: Set<ColumnID> = []
+  fileprivate func fixedColumns(among columns: ColumnSet) -> ColumnSet {
+    var fixed: ColumnSet = []
     for condition in self where condition.function?.comparison == .equal {
       for side in 0..<2 where condition.arguments[1 - side].freeColumns.isDisjoint(with: columns) {
         if let column = condition.arguments[side].underlyingColumn { fixed.insert(column) }
@@ -34,7 +34,7 @@ extension Array where Element == Expression {
 
 extension Plan {
   /// Whether a logical plan has at most one row for each combination of values, other than null, in some columns.
-  fileprivate func hasAtMostOneRow(per fixed: Set<ColumnID>) -> Bool {
+  fileprivate func hasAtMostOneRow(per fixed: ColumnSet) -> Bool {
     switch operation {
     case .scan(let scan):
       return scan.indexes.contains { rule in
@@ -45,10 +45,10 @@ extension Plan {
       let sources = projections.filter { fixed.contains($0.column) }.compactMap { $0.value.underlyingColumn }
       return inputs[0].hasAtMostOneRow(per: fixed.union(sources))
     case .filter(let conditions):
-      return inputs[0].hasAtMostOneRow(per: fixed.union(conditions.fixedColumns(among: Set(outputColumns))))
+      return inputs[0].hasAtMostOneRow(per: fixed.union(conditions.fixedColumns(among: ColumnSet(outputColumns))))
     case .commonTable(let table, let outputs):
       return table.plan.hasAtMostOneRow(
-        per: Set(zip(outputs, table.columns).filter { fixed.contains($0.0) }.map { $1 }))
+        per: ColumnSet(zip(outputs, table.columns).filter { fixed.contains($0.0) }.map { $1 }))
     case .aggregate(let keys, _), .distinct(let keys, _): return fixed.isSuperset(of: keys)
     case .setOperation(_, isAll: false, let columns): return fixed.isSuperset(of: columns.output)
     case .limit(let count, _, let ties):
