@@ -55,7 +55,7 @@
 //     Prefetch                                                       CommandPrefetch
 //     Reads                                                          RowReader, DirectReader, SnapshotReader
 //     Catalog        TableCommands, MembershipCommands, SystemRows
-//     MVCC           VersionWriter, HistoryCollector, PinCommands    Snapshot, VersionSearches
+//     MVCC           VersionWriter, HistoryCollector, PinCommands    Snapshot, VersionSearches, ChangedKeyLog
 //     Idempotency    IdempotentWrites                                IdempotencyReader
 //     Batches        StagedBatchCommands
 //     Transactions   TransactionCommands, TransactionEntryWriter,    TransactionReader, TransactionLookup

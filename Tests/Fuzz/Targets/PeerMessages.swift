@@ -67,6 +67,7 @@ extension FuzzTarget {
       .transaction(TransactionCall(user: "ada", .on(id, .commit))),
       .shard(ShardRequest(id, .abort(StateKey.systemShardKey))),
       .shard(ShardRequest(id, .survey(rows, rate, at: Timestamp(7)))),
+      .shard(ShardRequest(id, .listChanges(rows, since: Timestamp(5), through: Timestamp(7)))),
       .linkCommand(.set(LinkRecord()), Term(2)), .replicaRule(ReplicaRuleCommand(.table("t"), count: 5)),
       .settingCommand(SettingCommand(.replicas, 5)),
       .upgradeCommand(.finalize(.first, promises: [.init(node: NodeID(1), incarnation: Incarnation(2))], linkEpoch: 3)),

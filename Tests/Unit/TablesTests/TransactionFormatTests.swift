@@ -159,6 +159,9 @@ import Testing
       .survey(KeyRange(lower: a, upper: b), RowSampleRate(hitsPerLeaf: 5, recordsPerHit: 3, seed: 7), at: seven), "af",
       Golden.a,
       Golden.b, "00", "01", "05", "03", Golden.seven, Golden.seven)
+    try expect(
+      .listChanges(KeyRange(lower: a, upper: b), since: Timestamp(100), through: seven), "b0", Golden.a, Golden.b, "00",
+      "6400000000000000", Golden.seven)
     try expect(.leaseVersion(a), "5a", Golden.a)
     try expect(.revokeLeases(a), "5b", Golden.a)
     func snapshotRead(_ target: SnapshotRead.Target, indexing table: TableID? = nil) -> ShardRequest.Action {

@@ -51,7 +51,7 @@ extension Catalog {
       case .get(let keys, let timestamp?):
         return keys.lazy.map { StateKey.table(of: $0) }.first { arrives($0, after: timestamp) }
       case .scan(_, _, let timestamp), .scanRanges(_, _, let timestamp), .evaluate(_, _, _, let timestamp),
-        .checkTable(_, let timestamp, _), .survey(_, _, let timestamp):
+        .checkTable(_, let timestamp, _), .listChanges(_, let timestamp, _), .survey(_, _, let timestamp):
         return arrives(request.table, after: timestamp) ? request.table : nil
       default: return nil
       }

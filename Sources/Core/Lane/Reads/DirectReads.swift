@@ -170,7 +170,7 @@ package final class DirectReads {
   /// Executes a request for rows without routing it or encoding its response. Returns nil if it has to be routed.
   func response(to request: ShardRequest) -> ShardResponse? {
     switch request.action {
-    case .get, .scan, .scanRanges, .evaluate, .checkTable: break
+    case .get, .scan, .scanRanges, .evaluate, .checkTable, .listChanges: break
     default: return nil
     }
     if lane.catalog.wasLinked, lane.catalog.arrivalRejection(of: .shard(request)) != nil { return nil }

@@ -219,7 +219,7 @@ extension ShardRequest.Action {
   /// Whether the result depends only on the applied state, and no commit relies on it.
   fileprivate var isServedByFollowers: Bool {
     switch self {
-    case .get, .scan, .scanRanges, .evaluate, .takeSnapshot, .checkTable, .survey: true
+    case .get, .scan, .scanRanges, .evaluate, .takeSnapshot, .checkTable, .listChanges, .survey: true
     default: false
     }
   }

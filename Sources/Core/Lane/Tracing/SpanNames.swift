@@ -52,7 +52,7 @@ extension ShardRequest.Action {
     case .get: "get"
     case .scan, .scanRanges, .evaluate, .survey, .readRecords: "scan"
     case .lock, .lockTable, .raiseSchemaEpoch, .changeFence: "lock"
-    case .check, .checkRange, .checkTable, .checkActive: "validate"
+    case .check, .checkRange, .checkTable, .listChanges, .checkActive: "validate"
     case .write(let write): write.prepares ? "prepare" : "write"
     case .reclaim: "reclaim locks"
     case .stage: "write"

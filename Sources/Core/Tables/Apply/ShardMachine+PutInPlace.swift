@@ -35,7 +35,7 @@ extension ShardMachine {
     if isRetained, !retainInPlace(UnsafeRawBufferPointer(target), hash: old ?? 0, until: version, store) { return nil }
     StoredValue.write(version, previous: isRetained ? 0 : StoredValue.noPrevious, view.body, to: target)
     count(old: old, new: entryHash(key: view.stateKey, value: UnsafeRawBufferPointer(target)))
-    changeTimes?.note(view.table, changedAt: version)
+    changeTimes?.note(view.stateKey, changedAt: version)
     return .row(old == nil ? .created(version) : .replaced(version))
   }
 

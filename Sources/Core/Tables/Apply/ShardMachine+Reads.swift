@@ -77,7 +77,7 @@ extension ShardMachine {
 
   /// Starts to keep `changeTimes`, unless it already does. No row may be newer than `timestamp`.
   package func trackChanges(after timestamp: Timestamp) {
-    if changeTimes?.isOverfull ?? true { changeTimes = ChangeTimes(since: timestamp) }
+    if changeTimes?.isOverfull ?? true { changeTimes = ChangeTimes(since: timestamp, log: changedKeyLog) }
   }
 
   // MARK: Routing

@@ -23,6 +23,7 @@ import FSStore
   /// The newest cluster version that the system shard's machine supports. Later commands are unknown to it.
   @exclusivity(unchecked) package private(set) var newestVersion = VersionRange.release.newest
   let buffers: StagingBuffers
+  let changedKeyLog: ChangedKeyLog
   @exclusivity(unchecked) var cached: CachedTable?
   @exclusivity(unchecked) var changeTimes: ChangeTimes?
   /// The copy that follows this shard's commands. It ends with the tally, without which some writes are not staged.
@@ -67,11 +68,12 @@ import FSStore
     self.shard = shard
     state = AppliedState(shard: shard, catalog: Catalog(), totals: totals, span: ShardSpan(), isShared: false)
     buffers = StagingBuffers()
+    changedKeyLog = ChangedKeyLog()
   }
 
   /// Creates a user shard's machine; a nil `table` means that the shard is closed. Unless the tree is new, call `restore`
-  /// next. The machine shares its staging buffers with `neighbour`, so the two must never apply commands at the same
-  /// time.
+  /// next. The machine shares its staging buffers and its `ChangedKeyLog` with `neighbour`, so the two must never be used
+  /// at the same time.
   package init(
     _ table: Table?, shard: ShardID, totals: ShardTotals = ShardTotals(), span: ShardSpan = ShardSpan(),
     tally: SplitTally? = nil, beside neighbour: ShardMachine? = nil
@@ -82,6 +84,7 @@ import FSStore
       isShared: table?.description.isParent ?? (totals.tables.lastDefined != nil))
     state.tally = tally
     buffers = neighbour?.buffers ?? StagingBuffers()
+    changedKeyLog = neighbour?.changedKeyLog ?? ChangedKeyLog()
   }
 
   /// Frees the staging buffers, which the next command would otherwise reuse.
@@ -340,7 +343,7 @@ import FSStore
     if buffers.staging.ranges.contains(where: \.isRows) { changeTimes = nil }
     times.noteStagedRows(in: buffers, at: version)
     guard !buffers.staging.sorted.isEmpty else { return }
-    for changes in buffers.staging.sorted { if let table = changes.table { times.note(table, changedAt: version) } }
+    for changes in buffers.staging.sorted { times.note(changes, at: version) }
   }
 
   // MARK: Commit

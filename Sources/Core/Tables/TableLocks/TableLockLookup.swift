@@ -57,7 +57,7 @@ struct TableLockLookup {
       case .write(let write): [write.key] + write.rows.map(\.key)
       case .commit(let writes, let checks): writes.map(\.key) + checks.map(\.key)
       case .scan, .scanRanges, .evaluate, .checkRange, .checkTable, .lockTable, .readRecords, .stage: [request.key]
-      case .survey: [request.key]
+      case .survey, .listChanges: [request.key]
       case .takeSnapshot, .leaseVersion, .revokeLeases, .leaseTable, .changeFence, .reclaim, .forceAbort,
         .preventPrepare, .forgetAll:
         []

@@ -84,6 +84,7 @@ extension ShardRequest {
       writer.writeVarint(UInt64(limit))
       writer.writeTimestamp(timestamp)
     case .checkTable(let range, let since, let through): writer.write(14, range, since: since, through: through)
+    case .listChanges(let range, let since, let through): writer.write(176, range, since: since, through: through)
     case .lockTable(let key, let anchor, let generation):
       writer.write(77, key: key)
       writer.writeSized(anchor)
@@ -174,13 +175,15 @@ extension ShardRequest.Action {
     case 4:
       let checks = try reader.readList(1...TransactionLimits.keysMax, RowCheck.init(from:))
       self = .check(checks, since: try reader.readTimestamp(), through: try reader.readTimestamp())
-    case 5, 14:
+    case 5, 14, 176:
       let range = try KeyRange(from: &reader)
       guard !range.isDescending else { throw .invalid("a range check in descending order") }
       let (since, through) = (try reader.readTimestamp() ?? .zero, try reader.readTimestamp() ?? .zero)
-      self =
-        tag == 5
-        ? .checkRange(range, since: since, through: through) : .checkTable(range, since: since, through: through)
+      switch tag {
+      case 5: self = .checkRange(range, since: since, through: through)
+      case 14: self = .checkTable(range, since: since, through: through)
+      default: self = .listChanges(range, since: since, through: through)
+      }
     case 6: self = .checkActive(try reader.readKey())
     case 7:
       let (key, rows) = (try reader.readKey(), try RowWriteView.list(from: &reader, atLeast: 0))

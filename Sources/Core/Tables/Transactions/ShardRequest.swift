@@ -29,6 +29,9 @@ package struct ShardRequest: Equatable, Sendable {
     case checkRange(KeyRange, since: Timestamp, through: Timestamp)
     /// Like `checkRange`, but it reads no rows and never waits. It also fails if other rows of the table may have changed.
     case checkTable(KeyRange, since: Timestamp, through: Timestamp)
+    /// Lists keys at the start of an ascending range, among which are all whose rows differ between two timestamps, or is declined.
+    /// They are in no order, and can repeat. It never waits, and needs cluster version 4.
+    case listChanges(KeyRange, since: Timestamp, through: Timestamp)
     /// Confirms that the shard has not recorded the transaction as aborted.
     case checkActive([UInt8])
     /// Reads the idempotency records of a table that the transaction has locked.
@@ -103,7 +106,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .scan(let range, _, _), .evaluate(let range, _, _, _): range.lower
     case .scanRanges(let ranges, _, _): ranges[0].lower
     case .survey(let range, _, _): range.lower
-    case .checkRange(let range, _, _), .checkTable(let range, _, _): range.lower
+    case .checkRange(let range, _, _), .checkTable(let range, _, _), .listChanges(let range, _, _): range.lower
     case .lock(let lock): lock.rows[0].key
     case .reclaim(let reclaim): reclaim.claims[0].key
     case .check(let checks, _, _): checks[0].key
@@ -140,7 +143,7 @@ package struct ShardRequest: Equatable, Sendable {
   package var isWrite: Bool {
     switch action {
     case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
-    case .scanRanges, .takeSnapshot, .leaseVersion, .revokeLeases, .leaseTable, .reclaim, .survey: false
+    case .scanRanges, .takeSnapshot, .leaseVersion, .revokeLeases, .leaseTable, .reclaim, .survey, .listChanges: false
     case .write, .stage, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable, .raiseSchemaEpoch: true
     case .changeFence, .forceAbort, .preventPrepare, .forgetAll: true
     }
@@ -161,6 +164,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .scanRanges(_, _, let timestamp), .survey(_, _, let timestamp): timestamp
     case .scan(_, _, let timestamp), .evaluate(_, _, _, let timestamp): timestamp
     case .checkRange(_, _, let timestamp), .checkTable(_, _, let timestamp): timestamp
+    case .listChanges(_, _, let timestamp): timestamp
     default: nil
     }
   }
@@ -364,6 +368,8 @@ package enum TransactionLimits {
   package static let responseBytes = 1 << 20
   /// The results of a scan program in one response.
   package static let resultsMax = 16
+  /// The changes that are listed for a cache. Reading more rows by their keys would rarely be faster than filling it again.
+  package static let changedKeysMax = 4_000
   /// The entries that one scan or range check may examine.
   static let examinedMax = 4_000
   /// The intents that one command resolves. Each takes up to five changes to the tree.

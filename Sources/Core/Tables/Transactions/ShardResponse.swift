@@ -5,7 +5,8 @@ import FSPrimitives
 package enum ShardResponse: Hashable, Sendable {
   /// For `get`, `lock` and `leaseVersion`: the first rows of the request, at least one.
   case rows([RowState], ShardID)
-  /// For `scan`, `checkRange` and `checkTable`: the part of the range that was examined, and for a scan the rows in it.
+  /// For `scan`, `checkRange` and `checkTable`: the part of the range that was examined, and for a scan the rows in it. For
+  /// `listChanges`, it has the keys with empty rows.
   case page([KeyedRow], covered: KeyRange)
   /// For `scanRanges`: the rows of the first ranges, at least one, and the part of the last of these that was examined.
   indirect case pages([[KeyedRow]], covered: KeyRange)
@@ -45,7 +46,7 @@ package enum ShardResponse: Hashable, Sendable {
   indirect case snapshot(SnapshotResponse)
   /// For `resolve`, `forget`, `checkActive`, `releaseTable` and `revokeLeases`.
   case done
-  /// For `takeSnapshot`, `leaseVersion`, `revokeLeases`, `leaseTable` and `changeFence`: the leader cannot do that now.
+  /// For `takeSnapshot`, `leaseVersion`, `revokeLeases`, `leaseTable`, `changeFence` and `listChanges`: the shard cannot do that now.
   case declined
 
   /// The transaction cannot continue.

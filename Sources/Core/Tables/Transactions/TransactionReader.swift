@@ -42,6 +42,8 @@ struct TransactionReader {
       return applied.state.canRead(at: since) ? try check(range, since: since, through: through, id) : tooOld
     case .checkTable(let range, let since, let through):
       return try checkTable(range, since: since, through: through)
+    case .listChanges(let range, let since, let through):
+      return try listChanges(in: range, since: since, through: through)
     case .checkActive(let key):
       return try transactions.recordedStatus(of: id) == nil ? .done : .conflict(Conflict(.aborted, key: key))
     case .readRecords(let position): return .records(try idempotencyRecords.records(from: position))
@@ -371,6 +373,29 @@ struct TransactionReader {
       .conflict(Conflict(.beingChanged, key: whole.lower, other: $0.id))
     }
       ?? .page([], covered: here)
+  }
+
+  /// A write that has committed in the period has either been applied by a command after `since`, or is still a prepared intent. The
+  /// commands after `through` count too, because they may have resolved such intents.
+  private func listChanges(in whole: KeyRange, since: Timestamp, through: Timestamp) throws(PageMissing)
+    -> ShardResponse
+  {
+    let here = whole.divided(by: applied.span).here
+    let table = StateKey.table(of: whole.lower)
+    guard var keys = changeTimes?.keys(of: table, changedAfter: since, countMax: TransactionLimits.changedKeysMax)
+    else { return .declined }
+    var authors: [Author] = []
+    for participant in try transactions.participants()
+    where try transactions.blocksRead(of: here, at: through, participant) {
+      guard !participant.lockedTables.contains(table) else { return .declined }
+      authors.append(Author(participant))
+    }
+    if !authors.isEmpty {
+      let intents = try writes(of: authors, in: here)
+      guard intents.covered == here else { return .declined }
+      keys += intents.writes.map { $0.key }
+    }
+    return .page(keys.filter(here.contains).map { KeyedRow(key: $0, row: []) }, covered: here)
   }
 
   /// Looks for newer rows, newer tombstones and prepared intents. Changes after the commit timestamp count too, which
