@@ -359,10 +359,12 @@
     case newPartitionIgnored = "new-partition-ignored"
     /// The search of an approximate index ends after `hnsw.ef_search` rows or its limit, whatever the sort has received.
     case rankedScanStopsEarly = "ranked-scan-stops-early"
-    /// The shards search an approximate index although the transaction has written to it.
+    /// The search of an approximate index sees only committed entries, although the transaction has written to it.
     case rankedScanIgnoresOwnWrites = "ranked-scan-ignores-own-writes"
     /// The search of an approximate index uses cached codes without asking whether the index has changed.
     case rankedScanTrustsCache = "ranked-scan-trusts-cache"
+    /// The search of an approximate index also uses the cached codes of the entries that have been updated or deleted.
+    case rankedScanKeepsReplacedCodes = "ranked-scan-keeps-replaced-codes"
     /// A serializable transaction does not record the keys that a seek has passed on its way to the next index entry.
     case seekNotRecorded = "seek-not-recorded"
 

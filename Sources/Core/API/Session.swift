@@ -67,6 +67,9 @@ package enum SessionCall: Sendable {
   /// Asks whether ascending ranges have the same committed rows at this timestamp and at the snapshot. The result is `unchanged`,
   /// which is false if that is not certain.
   case checkUnchanged([KeyRange], since: Timestamp)
+  /// Asks in which keys of an ascending range the transaction may see other rows than were committed at this timestamp. The result is
+  /// `changedKeys`.
+  indirect case listChanges(KeyRange, since: Timestamp)
   /// Makes the shard of this key decide the commit. It must precede all writes and `commitOnce`.
   case setAnchor([UInt8])
   /// Writes rows that are locked for update. A nil row is a deletion.
@@ -131,7 +134,7 @@ extension SessionCall {
   package var usesSnapshot: Bool {
     switch self {
     case .get, .scan, .scanRanges, .evaluate, .checkUnchanged, .expect(_, _, .snapshot), .inspect(_, .snapshot): true
-    case .survey: true
+    case .survey, .listChanges: true
     default: false
     }
   }
@@ -254,6 +257,8 @@ package struct SessionRequest: Sendable {
 
   /// The calls that are executed at the same time.
   package static let concurrentReadsMax = 32
+  /// A `command` that need not be listed, and whose reads ignore all of the transaction's writes.
+  package static var commandBeforeAllWrites: CommandNumber { .max }
 
   package init(_ slot: Slot, _ calls: [SessionCall]) { (self.slot, self.calls) = (slot, calls) }
 }
@@ -283,9 +288,24 @@ package enum SessionResult: Sendable {
   /// The rest is nil if the survey covers the whole range.
   indirect case surveyed(RangeSurvey, rest: KeyRange?)
   case unchanged(Bool)
+  indirect case changedKeys(ChangedKeys)
   indirect case records(RecordPage)
   case sequence(SequenceValues)
   indirect case runs(RunProgress)
+}
+
+/// The state keys of a range whose rows may have changed since a timestamp. They are in no order, and can repeat.
+package struct ChangedKeys: Sendable {
+  /// Includes all keys whose committed rows differ between that timestamp and the snapshot, whichever is earlier. Nil if they are not
+  /// known. Before cluster version 4, they are known only if there are none.
+  package var committed: [[UInt8]]?
+  /// The keys that the transaction has written. Nil if they are too many, or some have become intents.
+  package var own: [[UInt8]]?
+
+  package init(committed: [[UInt8]]?, own: [[UInt8]]?) {
+    self.committed = committed
+    self.own = own
+  }
 }
 
 /// An `insert` entry of a run that was not stored, because its row exists.

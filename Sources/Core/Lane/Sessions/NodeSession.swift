@@ -318,7 +318,7 @@ extension SessionCall {
       .takeLeaderSnapshot, .revokeLeases, .refreshDirectory, .lockTable, .lockSchemaKey, .awaitHolders,
       .raiseSchemaEpoch, .raiseFence, .lowerFence, .expireFreshness, .readRecords, .sequence, .awaitRuns:
       true
-    case .scanRanges, .survey, .confirmLocks: true
+    case .scanRanges, .survey, .listChanges, .confirmLocks: true
     // A release has begun before it can be cancelled, and continues in the background.
     case .advisory(.acquire), .advisory(.release): true
     case .perform(let operation): !operation.isWrite

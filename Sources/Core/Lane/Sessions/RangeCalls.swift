@@ -138,4 +138,47 @@ struct RangeCalls {
       checkUnchanged(rest, during: period, then: done)
     }
   }
+
+  /// Executes `SessionCall.listChanges`. Like `checkUnchanged`, it leaves a problem for the next read to report.
+  func listChanges(in range: KeyRange, since: Timestamp, then done: @escaping SessionCalls.Completion) {
+    let hasIntents = transaction.tablesWithIntents.contains(StateKey.table(of: range.lower))
+    let own = hasIntents ? nil : transaction.buffer.writtenKeys(in: range, countMax: TransactionLimits.changedKeysMax)
+    let period = min(since, snapshot)...max(since, snapshot)
+    let hasLogs = lane.catalog.clusterVersion >= .fourth
+    var keys: [[UInt8]] = []
+    var isComplete = true
+    // A shard that declines does not stop the requests to the others, because each request makes its shard follow the table.
+    client.forEach(lane.catalog.divide(range, countMax: ShardClient.fanOut)) { part, next in
+      guard hasLogs else { return checkUnchanged(part, during: period, then: next) }
+      listChanges(in: part, during: period, then: next) { rows in
+        if let rows, keys.count + rows.count <= TransactionLimits.changedKeysMax {
+          keys += rows.map { $0.key }
+        } else {
+          isComplete = false
+        }
+      }
+    } then: { problem in
+      done(.success(.changedKeys(ChangedKeys(committed: problem == nil && isComplete ? keys : nil, own: own))))
+    }
+  }
+
+  /// Calls `take` with the response of each shard of the range, or with nil if one declines.
+  private func listChanges(
+    in range: KeyRange, during period: ClosedRange<Timestamp>, then done: @escaping ShardClient.Completion,
+    take: @escaping ([KeyedRow]?) -> Void
+  ) {
+    let request = transaction.request(.listChanges(range, since: period.lowerBound, through: period.upperBound))
+    client.send(request, until: deadline) { response in
+      switch response {
+      case .success(.page(let rows, let covered)):
+        take(rows)
+        guard let rest = range.rest(after: covered) else { return done(nil) }
+        listChanges(in: rest, during: period, then: done, take: take)
+      case .success(.declined):
+        take(nil)
+        done(nil)
+      default: done(client.problem(response, for: request))
+      }
+    }
+  }
 }

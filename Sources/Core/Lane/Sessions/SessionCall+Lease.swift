@@ -12,7 +12,8 @@ extension SessionCall {
     switch self {
     case .get(let keys), .inspect(let keys, _), .getLatest(let keys), .lock(let keys, _):
       tables = keys.map { StateKey.table(of: $0) }
-    case .scan(let range, _, _), .survey(let range, _): tables = [StateKey.table(of: range.lower)]
+    case .scan(let range, _, _), .survey(let range, _), .listChanges(let range, _):
+      tables = [StateKey.table(of: range.lower)]
     case .scanRanges(let ranges, _, _), .evaluate(let ranges, _, _), .checkUnchanged(let ranges, _):
       tables = ranges.map { StateKey.table(of: $0.lower) }
     case .takeLeaderSnapshot(let read): tables = read.tables

@@ -261,6 +261,9 @@ final class SessionCalls {
     case .checkUnchanged(let ranges, let since):
       rangeCalls(transaction, slot, until: min(readDeadline, lane.now + Self.checkTime))
         .checkUnchanged(ranges, since: since, then: done)
+    case .listChanges(let range, let since):
+      rangeCalls(transaction, slot, until: min(readDeadline, lane.now + Self.checkTime))
+        .listChanges(in: range, since: since, then: done)
     case .setAnchor(let key):
       transaction.anchor = transaction.anchor ?? key
       finish(nil)

@@ -154,6 +154,7 @@ package final class SQLEngine: Sendable {
   package var policyBytes: Int { policy.usage.total }
 
   package var resultCacheStatistics: ResultCacheStatistics { resultCache.statistics }
+  package var codeCacheStatistics: CodeCache.Statistics { codeCache.statistics }
   package var planCacheStatistics: PlanCacheStatistics { plans.statistics }
 
   /// The most recent access policy that a session has read.

@@ -399,9 +399,32 @@ import FSTables
     return RowKey(suffix)
   }
 
-  /// Like the other `rowKey`, for an approximate index, whose values always have the row's key.
-  func rowKey(ofCode entry: UnsafeRawBufferPointer) throws -> RowKey {
-    try rowKey(entryKey: UnsafeRawBufferPointer(start: nil, count: 0), entry: entry)
+  /// Like the other `rowKey`, for one of some entries of an approximate index, whose values always have the row's key.
+  func rowKey(ofCodeAt position: Int, in entries: CellColumn) throws -> RowKey {
+    guard case .value(let entry) = entries[position] else { preconditionFailure("each cell is an entry") }
+    return try rowKey(entryKey: UnsafeRawBufferPointer(start: nil, count: 0), entry: entry)
+  }
+
+  /// Returns the state key of a row's entry in an approximate index. Entries have the order of their rows.
+  func codeKey(of row: RowKey) throws -> [UInt8] {
+    var key = prefix
+    guard finishEntryKey(&key, with: row) else { throw corruption }
+    return key
+  }
+
+  /// The inverse of `codeKey(of:)`.
+  func rowKey(ofCodeKey key: [UInt8]) -> RowKey {
+    let suffix = Array(key.dropFirst(prefix.count))
+    return (indexesTypedRows ? KeyValueTable.key(inEncoded: suffix) : suffix).withUnsafeBytes { RowKey($0) }
+  }
+
+  /// Returns the entries of an approximate index for a range of rows that is not empty. Nil stands for no bound.
+  func rangeOfCodes(from lower: RowKey?, to upper: RowKey?) throws -> KeyRange {
+    var range = wholeRange
+    if let lower { range.lower = try codeKey(of: lower) }
+    if let upper { range.upper = try codeKey(of: upper) }
+    guard !range.isEmpty else { throw corruption }
+    return range
   }
 
   /// Returns the whole key of a row of this table.

@@ -1,38 +1,54 @@
-import FSAPI
 import FSPrimitives
 import FSSQLTypes
 import FSSchema
-import FSTables
-import FSVectors
 
-/// The codes of a node's approximate indexes, ready for the kernels (Docs/Decisions/0236).
+/// The codes of a node's approximate indexes, each as of one snapshot (Docs/Decisions/0236).
 ///
-/// Nothing invalidates an entry. A search asks the shards whether the index is the same at the entry's snapshot and at its own, as the
-/// result cache does. Collecting the codes costs more than one search, so it is done only for an index that has shown itself unchanged:
-///
-///     no entry, or changed ─► read, and note the snapshot ─► unchanged: read and copy ─► unchanged: use the copy
+/// Nothing invalidates an entry. `CodeLoader` brings it to the snapshot of each search, and records the result.
 ///
 /// The codes count against the pool of statements. They are dropped as soon as a statement lacks memory.
 package final class CodeCache: Sendable {
+  package struct Statistics: Sendable {
+    /// The searches that have read a whole index, although they could have used its cached codes.
+    package var misses = 0
+    /// The entries that were read in order to bring cached codes to another snapshot, or to compact them.
+    package var refreshedEntries = 0
+  }
+
   enum Contents: Sendable {
-    case unchanged
-    case tooLarge
+    /// The codes are collected once the changes since the entry's snapshot are known.
+    case wanted
+    /// The codes did not fit. They are wanted again after some searches.
+    case tooLarge(searchesLeft: Int)
+    /// They have only committed rows.
     case codes(CachedCodes)
   }
 
-  private struct Entry: Sendable {
+  struct Entry: Sendable {
     let index: TableID
     let snapshot: Timestamp
     let contents: Contents
+    fileprivate let byteCount: Int
 
-    var byteCount: Int { if case .codes(let codes) = contents { codes.byteCount } else { 0 } }
+    init(_ contents: Contents, of index: TableID, at snapshot: Timestamp) {
+      self.index = index
+      self.snapshot = snapshot
+      self.contents = contents
+      byteCount = if case .codes(let codes) = contents { codes.byteCount } else { 0 }
+    }
+
+    var hasCodes: Bool { if case .codes = contents { true } else { false } }
+
+    /// Collecting codes takes long, so other searches may have recorded later snapshots meanwhile.
+    fileprivate func supersedes(_ old: Entry) -> Bool { snapshot >= old.snapshot || hasCodes && !old.hasCodes }
   }
 
   /// In bytes.
   let capacity: Int
-  private let pool: MemoryPool
+  let pool: MemoryPool
   /// The most recently used one is last.
   private let entries = SessionMutex([Entry]())
+  private let counts = SessionMutex(Statistics())
 
   private static var entriesMax: Int { 1_024 }
 
@@ -43,56 +59,23 @@ package final class CodeCache: Sendable {
     pool.addCache { [weak self] in self?.removeAll() ?? false }
   }
 
+  package var statistics: Statistics { counts.withLock { $0 } }
+
+  func countMiss() { counts.withLock { $0.misses += 1 } }
+  func countRefreshed(entries count: Int) { counts.withLock { $0.refreshedEntries += count } }
+
   /// Returns whether that has released memory.
   private func removeAll() -> Bool { entries.withLock { exchange(&$0, with: []) }.contains { $0.byteCount > 0 } }
 
-  /// A serializable transaction has to make its reads in order to validate them.
-  private static func applies(to index: TableID, _ storage: StorageTransaction) -> Bool {
-    !index.isTemporary && storage.isolation != .serializable && !storage.hasWritten(to: index)
-  }
+  func entry(of index: TableID) -> Entry? { entries.withLock { $0.last { $0.index == index } } }
 
-  /// Returns what is known about an index at the statement's snapshot. Nil if it may have changed.
-  func find(_ layout: TableLayout, _ environment: any StorageEnvironment) throws -> Contents? {
-    let index = layout.stored.id
-    let storage = environment.storage
-    guard Self.applies(to: index, storage), let entry = entries.withLock({ $0.last { $0.index == index } }) else {
-      return nil
-    }
-    #if PLANTED_BUGS
-      if PlantedBug.rankedScanTrustsCache.isPlanted { return entry.contents }
-    #endif
-    guard try storage.isUnchanged(ReadExtent(whole: index, at: entry.snapshot)) else {
-      // A reader with an old snapshot leaves the entry to the others.
-      if storage.statementSnapshot ?? .zero > entry.snapshot { note(.unchanged, of: layout, environment) }
-      return nil
-    }
-    note(entry.contents, of: layout, environment)
-    return entry.contents
-  }
-
-  /// Notes that the statement has read an index, unless the cache knows the index already.
-  func noteRead(of layout: TableLayout, _ environment: any StorageEnvironment) {
-    let index = layout.stored.id
-    let isKnown = entries.withLock { $0.contains { $0.index == index } }
-    if !isKnown { note(.unchanged, of: layout, environment) }
-  }
-
-  func add(_ builder: CachedCodes.Builder, of layout: TableLayout, _ environment: any StorageEnvironment) {
-    note(.codes(CachedCodes(builder, in: pool)), of: layout, environment)
-  }
-
-  /// Records the contents of an index at the statement's snapshot, unless those at a later one are known.
-  func note(_ contents: Contents, of layout: TableLayout, _ environment: any StorageEnvironment) {
-    let index = layout.stored.id
-    guard Self.applies(to: index, environment.storage), let snapshot = environment.storage.statementSnapshot else {
-      return
-    }
-    let new = Entry(index: index, snapshot: snapshot, contents: contents)
+  /// Replaces the entry of an index, unless that one is better.
+  func record(_ new: Entry) {
     // What is removed is freed outside the lock.
     _ = entries.withLock { (entries: inout [Entry]) -> [Entry] in
       var removed: [Entry] = []
-      if let position = entries.lastIndex(where: { $0.index == index }) {
-        guard entries[position].snapshot <= snapshot else { return [] }
+      if let position = entries.lastIndex(where: { $0.index == new.index }) {
+        guard new.supersedes(entries[position]) else { return [] }
         removed.append(entries.remove(at: position))
       }
       var bytes = entries.reduce(new.byteCount) { $0 + $1.byteCount }
@@ -104,60 +87,4 @@ package final class CodeCache: Sendable {
       return removed
     }
   }
-}
-
-/// All codes of an index, and the keys of their rows. The pool pays for them until the last search has released them.
-final class CachedCodes: Sendable {
-  struct Segment: Sendable {
-    let codes: CodeBlock
-    fileprivate var keys: [UInt8] = []
-    fileprivate var keyEnds: [UInt32] = []
-
-    func key(at position: Int) -> RowKey {
-      let start = position == 0 ? 0 : Int(keyEnds[position - 1])
-      return keys.withUnsafeBytes { RowKey(UnsafeRawBufferPointer(rebasing: $0[start..<Int(keyEnds[position])])) }
-    }
-  }
-
-  /// The session pays for the codes while it collects them.
-  final class Builder {
-    fileprivate var segments: [Segment] = []
-    fileprivate let memory: MemoryReservation
-    private let bytesMax: Int
-
-    init(bytesMax: Int, _ account: MemoryAccount) {
-      self.bytesMax = min(bytesMax, account.availableBytes / 2)
-      memory = MemoryReservation(account)
-    }
-
-    /// Returns false if the codes take too much memory.
-    func append(_ codes: CodeBlock, of entries: CellColumn, in index: TableLayout) throws -> Bool {
-      var segment = Segment(codes: codes)
-      segment.keyEnds.reserveCapacity(entries.count)
-      for position in 0..<entries.count {
-        guard case .value(let entry) = entries[position] else { preconditionFailure("each cell is an entry") }
-        try index.rowKey(ofCode: entry).append(to: &segment.keys)
-        segment.keyEnds.append(UInt32(segment.keys.count))
-      }
-      // An array grows by doubling.
-      let bytes = codes.byteCount + 2 * segment.keys.count + 4 * entries.count
-      guard memory.bytes + bytes <= bytesMax, (try? memory.add(bytes)) != nil else { return false }
-      segments.append(segment)
-      return true
-    }
-  }
-
-  let segments: [Segment]
-  let byteCount: Int
-  private let pool: MemoryPool
-
-  fileprivate init(_ builder: Builder, in pool: MemoryPool) {
-    segments = builder.segments
-    byteCount = builder.memory.bytes
-    self.pool = pool
-    builder.memory.releaseAll()
-    pool.overdraw(byteCount)
-  }
-
-  deinit { pool.overdraw(-byteCount) }
 }

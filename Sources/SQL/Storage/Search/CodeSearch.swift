@@ -12,8 +12,7 @@ import FSVectors
 /// lowers its `ceiling`. If the consumer uses them up, the next pass continues after the last one. So every key is returned once, and the
 /// memory does not depend on the size of the table.
 ///
-/// Blocks of entries are read directly if possible. Otherwise the shards compute the bounds too, and return only the entries below the
-/// ceiling. An index that has not changed since earlier searches need not be read at all (`CodeCache`).
+/// The codes come from the node's cache if possible (`CodeLoader`), and otherwise from the index (`CodeReader`).
 package final class CodeSearch {
   private struct Candidate {
     let bound: Float
@@ -25,7 +24,6 @@ package final class CodeSearch {
   private let usesPrograms: Bool
   private let environment: any StorageEnvironment
   private let memory: MemoryReservation
-  private let block = RowBlock(keepsKeys: false)
   private var bounds: [Float] = []
 
   /// The number of candidates that the next pass keeps.
@@ -38,14 +36,10 @@ package final class CodeSearch {
   private var isExhausted = false
   /// The last candidate of the previous pass.
   private var floor: Candidate?
-  private var cached: CachedCodes?
-  /// Set while the first pass collects all codes for the cache.
-  private var copy: CachedCodes.Builder?
+  /// The loader pays for the codes that the cache does not share.
+  private var cached: (codes: CachedCodes, loader: CodeLoader)?
 
   private static var capacityMax: Int { 1 << 17 }
-  private static var blockRows: Int { 4_000 }
-  /// The block with its words, its codes and its bounds.
-  private static var blockBytes: Int { 1 << 20 }
 
   /// `candidates` is the size of the first pass.
   package init(
@@ -79,52 +73,33 @@ package final class CodeSearch {
     next = 0
     ceiling = distance
     isExhausted = true
-    try memory.resize(to: Self.blockBytes)
+    try memory.resize(to: CodeReader.blockBytes)
     // A candidate usually takes 64 bytes, and the pass holds up to two times its capacity and a copy.
     capacity = min(capacity, Self.capacityMax, max(256, environment.freeMemoryBytes / 1_024))
     if case .none = floor { try consultCache() }
-    if let cached { try read(cached) } else { try readEntries() }
+    if let cached { try read(cached.codes) } else { try readEntries() }
     try keepBest()
     capacity *= 8
   }
 
-  /// Finds the codes in the cache, or prepares to add them.
   private func consultCache() throws {
-    switch try environment.codeCache.find(index, environment) {
-    case .codes(let codes)?: cached = codes
-    case .unchanged?: copy = CachedCodes.Builder(bytesMax: environment.codeCache.capacity, environment.memory)
-    case .tooLarge?, nil: break
-    }
+    let reader = CodeReader(index: index, query: query, usesPrograms: usesPrograms, environment: environment)
+    guard let loader = CodeLoader(reader), let codes = try loader.load() else { return }
+    cached = (codes, loader)
   }
 
   private func read(_ cached: CachedCodes) throws {
-    for segment in cached.segments {
+    for part in cached.parts {
       try environment.checkInterrupt()
-      try add(segment.codes, key: segment.key(at:))
+      try add(part.segment.codes, except: part.delta?.replaced ?? [], key: part.segment.key(at:))
+      if let added = part.delta?.added { try add(added.codes, key: added.key(at:)) }
     }
   }
 
   private func readEntries() throws {
-    let storage = environment.storage
-    let reader = RangeReader()
-    var ranges = [index.wholeRange]
-    reader.begin(&ranges, .ifSerializable, storage)
-    while !reader.isFinished {
-      try environment.checkInterrupt()
-      if try reader.readDirectly(rowsMax: Self.blockRows, into: block, storage) {
-        try add(block.rows)
-      } else if mayAskShards {
-        try readInShards(reader.current)
-        reader.advance(to: nil)
-      } else {
-        try reader.request(rowsMax: SQLLimits.batchRowsMax, into: block, storage)
-        try add(block.rows)
-      }
-    }
-    if let complete = copy.take() {
-      environment.codeCache.add(complete, of: index, environment)
-    } else {
-      environment.codeCache.noteRead(of: index, environment)
+    let reader = CodeReader(index: index, query: query, usesPrograms: mayAskShards, environment: environment)
+    try reader.read(index.wholeRange, wanted: { (floor?.bound ?? -.infinity)...ceiling }) { entries in
+      try add(entries.codes(for: query)) { try index.rowKey(ofCodeAt: $0, in: entries) }
     }
   }
 
@@ -137,41 +112,17 @@ package final class CodeSearch {
     return !environment.storage.hasWritten(to: index.stored.id)
   }
 
-  private func readInShards(_ range: KeyRange) throws {
-    func program() -> ScanProgram {
-      let greatest: Float = copy == nil ? ceiling : .infinity
-      return ScanProgram(selectingCodesOf: query, within: (floor?.bound ?? -.infinity)...greatest)
-    }
-    guard let cells = CellLocator(.wholeRows, columns: program().columns, in: index.stored) else {
-      throw index.corruption
-    }
-    let shards = ShardScan(program(), on: range, isReadToEnd: false, index, environment)
-    while shards.hasSeveralParts || shards.rest != nil {
-      shards.program = program()
-      guard cells.locate(try shards.next(limit: ScanResult.countMax, resultsRead: 0), in: block),
-        cells[0].hasOnlyValues
-      else { throw index.corruption }
-      try add(cells[0])
-    }
-  }
-
-  private func add(_ entries: CellColumn) throws {
-    environment.charge(work: entries.count + block.byteCount / 256)
-    let codes = entries.codes(for: query)
-    if let copy, try !copy.append(codes, of: entries, in: index) {
-      self.copy = nil
-      environment.codeCache.note(.tooLarge, of: index, environment)
-    }
-    try add(codes) { position in
-      guard case .value(let entry) = entries[position] else { preconditionFailure("each cell is an entry") }
-      return try index.rowKey(ofCode: entry)
-    }
-  }
-
-  /// Codes arrive in the order of their keys.
-  private func add(_ codes: CodeBlock, key: (_ position: Int) throws -> RowKey) throws {
+  /// Adds the candidates among some codes, apart from those at the `omitted` positions.
+  private func add(_ codes: CodeBlock, except omitted: [Int] = [], key: (_ position: Int) throws -> RowKey) throws {
     environment.charge(work: codes.byteCount / 64)
     query.computeBounds(of: codes, into: &bounds)
+    for position in omitted {
+      #if PLANTED_BUGS
+        if PlantedBug.rankedScanKeepsReplacedCodes.isPlanted { break }
+      #endif
+      // NaN fails every comparison.
+      bounds[position] = .nan
+    }
     let least = floor?.bound ?? -.infinity
     var position = 0
     while let found = firstBound(from: position, least: least) {
@@ -195,16 +146,21 @@ package final class CodeSearch {
     }
   }
 
-  /// Sorts the candidates stably, and drops those beyond the capacity.
+  /// Sorts the candidates by bound and key, and drops those beyond the capacity.
   private func keepBest() throws {
     environment.charge(work: 3 * candidates.count)
-    var order: [UInt64] = candidates.indices.map { UInt64(Self.rank(candidates[$0].bound)) << 32 | UInt64($0) }
-    order.sort()
-    candidates = order.prefix(capacity).map { candidates[Int($0 & 0xFFFF_FFFF)] }
+    let all = candidates
+    // Each word has the rank of a bound, and the position of its candidate.
+    var order: [UInt64] = all.indices.map { UInt64(Self.rank(all[$0].bound)) << 32 | UInt64($0) }
+    func position(_ word: UInt64) -> Int { Int(word & 0xFFFF_FFFF) }
+    order.sort { (a: UInt64, b: UInt64) -> Bool in
+      a >> 32 == b >> 32 ? all[position(a)].key < all[position(b)].key : a < b
+    }
+    candidates = order.prefix(capacity).map { all[position($0)] }
     guard order.count > capacity else { return }
     ceiling = candidates[capacity - 1].bound
     isExhausted = false
-    try memory.resize(to: candidates.reduce(Self.blockBytes) { $0 + $1.key.byteCount })
+    try memory.resize(to: candidates.reduce(CodeReader.blockBytes) { $0 + $1.key.byteCount })
   }
 
   /// Maps floats to integers in the same order. Adding zero removes the sign of a negative zero.

@@ -4,7 +4,7 @@ import FSSQLTypes
 /// The key of a row without the prefix of its table, in the order of its bytes.
 ///
 /// A search handles far more keys than it returns, so a key of up to 16 bytes needs no allocation and is compared as two words.
-package struct RowKey: Comparable {
+package struct RowKey: Comparable, Sendable {
   /// The first bytes, big-endian and padded with zeros.
   private var high: UInt64 = 0
   private var low: UInt64 = 0

@@ -86,7 +86,7 @@ extension SessionCall {
   var snapshotRanges: [KeyRange]? {
     switch self {
     case .get(let keys): keys.map { KeyRange(only: $0) }
-    case .scan(let range, _, _): [range]
+    case .scan(let range, _, _), .listChanges(let range, _): [range]
     case .scanRanges(let ranges, _, _), .evaluate(let ranges, _, _): ranges
     default: nil
     }

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLTypes
+import FSSchema
 
 // Statements that run inside other statements (Docs/Decisions/0124).
 
@@ -68,6 +69,22 @@ extension StorageTransaction {
   package func seeingAllWrites<Result>(_ body: () throws -> Result) rethrows -> Result {
     let command = exchange(&boundaries.command, with: 0)
     defer { boundaries.command = command }
+    return try body()
+  }
+
+  /// Runs reads of a table that see only the committed rows of the snapshot. `body` must do nothing else, and the table must not be
+  /// temporary.
+  func ignoringWrites<Result>(to table: TableID, _ body: () throws -> Result) throws -> Result {
+    guard hasWritten(to: table) else { return try body() }
+    // The command applies to a whole request, so no other read may join these. It must not be sent as a boundary either.
+    try checkPreconditions()
+    if boundaries.areUnsent { sendBoundaries() }
+    let source = readAhead.take()
+    let command = exchange(&boundaries.command, with: SessionRequest.commandBeforeAllWrites)
+    defer {
+      boundaries.command = command
+      readAhead = source
+    }
     return try body()
   }
 

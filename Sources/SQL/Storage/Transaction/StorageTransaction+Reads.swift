@@ -314,6 +314,15 @@ extension StorageTransaction {
     return true
   }
 
+  /// Returns the keys of an ascending range whose rows the statement may see differently than they were at another snapshot.
+  func changedKeys(in range: KeyRange, since other: Timestamp) throws -> ChangedKeys {
+    prepareShortRequest()
+    guard case .changedKeys(let keys) = try execute([.listChanges(range, since: other)])[0] else {
+      preconditionFailure("the call returns keys")
+    }
+    return keys
+  }
+
   // MARK: - Surveys
 
   /// Estimates the size of an ascending range of a table that is not temporary, from a few pages of each of its shards. It needs

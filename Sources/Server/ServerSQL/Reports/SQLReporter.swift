@@ -65,6 +65,13 @@ final class SQLReporter: SQLReports {
     page.counter("sql_result_cache_hits_total", "Queries that the result cache answered.", UInt64(cache.hits))
     page.counter("sql_result_cache_misses_total", "Cacheable queries that had to be executed.", UInt64(cache.misses))
     page.gauge("sql_result_cache_bytes", "Memory that cached results hold.", UInt64(cache.bytes))
+    let codes = sql.engine.codeCacheStatistics
+    page.counter(
+      "sql_code_cache_misses_total", "Vector searches that had to read a whole index.", UInt64(codes.misses),
+      across: .first)
+    page.counter(
+      "sql_code_cache_refreshed_entries_total", "Index entries that were read to keep cached codes current.",
+      UInt64(codes.refreshedEntries), across: .first)
     let plans = sql.engine.planCacheStatistics
     page.counter("sql_plan_cache_hits_total", "Times that a statement used a shared plan.", UInt64(plans.hits))
     page.counter("sql_plan_cache_misses_total", "Times that a statement had to be planned.", UInt64(plans.misses))

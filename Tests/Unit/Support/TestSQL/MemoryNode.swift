@@ -12,8 +12,13 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// The tables of a node, in memory. Sessions take turns: there are no snapshots and no locks.
+/// The tables of a node, in memory. Sessions take turns: there are no locks, and no snapshots apart from `run(_:at:)`.
 final class MemoryNode {
+  struct Snapshot {
+    fileprivate let rows: SortedRows
+    fileprivate let timestamp: Timestamp
+  }
+
   let engine: SQLEngine
   /// How often a session may check for an interruption before it is terminated.
   var checksMax = Int.max
@@ -32,7 +37,11 @@ final class MemoryNode {
   fileprivate(set) var directory: TableDirectory
   fileprivate var lastID: UInt32 = 100
   /// The timestamp of the last commit to each table.
-  fileprivate var changedAt: [TableID: Timestamp] = [:]
+  private var changedAt: [TableID: Timestamp] = [:]
+  /// For each table whose changes a session has asked for: `changedAt` at that time, and the changes since then.
+  private var followed: [TableID: (start: Timestamp, changes: [(key: [UInt8], timestamp: Timestamp)])] = [:]
+  /// Set while sessions read a `Snapshot`.
+  private var pastTimestamp: Timestamp?
   /// The requests to sequences so far, and each counter's last batch unless another request has followed it.
   fileprivate(set) var sequenceRequests = 0
   fileprivate var lastBatches: [[UInt8]: (id: UInt64, rule: SequenceRule, values: SequenceValues)] = [:]
@@ -83,7 +92,44 @@ final class MemoryNode {
   /// Deletes a stored row without a transaction.
   func removeRow(_ key: [UInt8]) { rows[key] = nil }
 
+  func takeSnapshot() -> Snapshot { Snapshot(rows: rows, timestamp: takeTimestamp()) }
+
+  /// Runs queries that only read, at an earlier snapshot. The definitions must not have changed since then.
+  func run(_ queries: [String], at snapshot: Snapshot) -> [[String]] {
+    let latest = rows
+    rows = snapshot.rows
+    pastTimestamp = snapshot.timestamp
+    defer {
+      rows = latest
+      pastTimestamp = nil
+    }
+    return run(queries)
+  }
+
+  /// Makes the changes so far unknown to `SessionCall.listChanges`, as a split does.
+  func forgetChangedKeys() { followed = [:] }
+
+  fileprivate func commit(_ row: [UInt8]?, to key: [UInt8], at timestamp: Timestamp) {
+    rows[key] = row
+    changedAt[StateKey.table(of: key)] = timestamp
+    followed[StateKey.table(of: key)]?.changes.append((key, timestamp))
+  }
+
+  fileprivate func isUnchanged(_ range: KeyRange, since: Timestamp) -> Bool {
+    changedAt[StateKey.table(of: range.lower)] ?? .zero <= min(since, pastTimestamp ?? since)
+  }
+
+  fileprivate func changedKeys(in range: KeyRange, since: Timestamp) -> [[UInt8]]? {
+    guard directory.clusterVersion >= .fourth else { return isUnchanged(range, since: since) ? [] : nil }
+    let table = StateKey.table(of: range.lower)
+    let log = followed[table] ?? (changedAt[table] ?? .zero, [])
+    followed[table] = log
+    let earlier = min(since, pastTimestamp ?? since)
+    return log.start <= earlier ? log.changes.filter { $0.timestamp > earlier }.map { $0.key } : nil
+  }
+
   fileprivate func takeTimestamp() -> Timestamp {
+    if let pastTimestamp { return pastTimestamp }
     lastID += 1
     return Timestamp(UInt64(lastID))
   }
@@ -219,7 +265,8 @@ final class MemoryHost: SessionHost {
   func execute(_ request: SessionRequest) -> SessionReply {
     var (results, failure) = ([SessionResult](), SessionFailure?.none)
     for call in request.calls where failure == nil {
-      if call.usesSnapshot, let writes = transactions[request.slot]?.commands[request.command] {
+      let ignoresWrites = request.command == SessionRequest.commandBeforeAllWrites
+      if call.usesSnapshot, let writes = ignoresWrites ? [:] : transactions[request.slot]?.commands[request.command] {
         var earlier = Transaction(writes: writes)
         if let result = execute(call, &earlier) { results.append(result) } else { failure = .mismatch }
       } else if let result = execute(call, &transactions[request.slot, default: Transaction()]) {
@@ -265,7 +312,10 @@ final class MemoryHost: SessionHost {
     case .evaluate(let ranges, let program, let limit):
       return .evaluated(ranges.map { node.evaluate(program, on: $0, limit: limit) })
     case .checkUnchanged(let ranges, let since):
-      return .unchanged(ranges.allSatisfy { node.changedAt[StateKey.table(of: $0.lower)] ?? .zero <= since })
+      return .unchanged(ranges.allSatisfy { node.isUnchanged($0, since: since) })
+    case .listChanges(let range, let since):
+      let own = transaction.writes.keys.filter(range.contains)
+      return .changedKeys(ChangedKeys(committed: node.changedKeys(in: range, since: since), own: own))
     case .write(let changes):
       precondition(changes.allSatisfy { transaction.locks.contains($0.key) }, "a row is locked before it is written")
       // There is no change index, so a note is only a deletion.
@@ -283,9 +333,7 @@ final class MemoryHost: SessionHost {
     case .release(let name): while transaction.savepoints.removeLast().name != name {}
     case .commit:
       let timestamp = node.takeTimestamp()
-      for (key, row) in transaction.writes {
-        (node.rows[key], node.changedAt[StateKey.table(of: key)]) = (row, timestamp)
-      }
+      for (key, row) in transaction.writes { node.commit(row, to: key, at: timestamp) }
       if case let locked = transaction.lockedTables, !locked.isEmpty {
         node.setTables(node.directory.tables.filter { !locked.contains($0.id) })
       }

@@ -302,6 +302,18 @@ package final class WriteBuffer {
   /// Whether a row of the range has a buffered write.
   func hasWrites(in range: KeyRange) -> Bool { writeBytes > 0 && nextWrite(in: range, after: nil) != nil }
 
+  /// Returns the keys of a range that have buffered writes, or nil if there are more than `countMax`.
+  func writtenKeys(in range: KeyRange, countMax: Int) -> [[UInt8]]? {
+    var keys: [[UInt8]] = []
+    var next = writeBytes > 0 ? nextWrite(in: range, after: nil) : nil
+    while let position = next {
+      guard keys.count < countMax else { return nil }
+      keys.append(entries.key(at: position))
+      next = nextWrite(in: range, after: position)
+    }
+    return keys
+  }
+
   /// Returns the next written row of a range in scan order, or the first one if `previous` is nil.
   private func nextWrite(in range: KeyRange, after previous: Int?) -> Int? {
     func step(from position: Int) -> Int? {
@@ -460,7 +472,9 @@ package final class WriteBuffer {
   }
 
   /// Returns the first generation that a command does not see, or nil if it sees all.
-  func generation(of command: CommandNumber) -> UInt32? { commands?.last { $0.number == command }?.generation }
+  func generation(of command: CommandNumber) -> UInt32? {
+    command == SessionRequest.commandBeforeAllWrites ? 0 : commands?.last { $0.number == command }?.generation
+  }
 
   // MARK: Savepoints
 
