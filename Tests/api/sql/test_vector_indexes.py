@@ -51,6 +51,26 @@ class Searches:
         self.assertEqual(found, exact)
         self.assertEqual(len(found), rows)
 
+    def cache_misses(self, cluster):
+        return sum(cluster.metric(node, "filestore_sql_code_cache_misses_total") for node in NODES)
+
+    def assert_cache_follows(self, cluster, reader, writer, table, await_write=lambda: None):
+        """Checks that searches see a series of writes to a table with the ids 1 to 300, and read no whole index for that.
+
+        Such a read is allowed after a change of leader, or when a follower has first passed a request on. So the series is repeated.
+        """
+        def is_followed():
+            misses = self.cache_misses(cluster)
+            (nearest,), (second,) = self.search(reader, table)[1][:2]
+            for write in (f"update {table} set v = '{[9] * DIMENSIONS}' where id = {nearest}", f"delete from {table} where id = {second}",
+                          f"insert into {table} values ({second}, 0, '{QUERY}')", f"update {table} set v = v + v where id % 7 = 0 and id < 300"):
+                writer.execute(write)
+                await_write()
+                self.assert_exact(reader, table)
+            return self.cache_misses(cluster) == misses
+
+        self.assertTrue(any(is_followed() for _ in range(8)), "the searches keep reading the index")
+
     def rows_read(self, sql, query):
         node = sql.execute("explain (analyze, format json) " + query).fetchone()[0][0]["Plan"]
         while "Actual Rows" in node.get("Plans", [{}])[0]:
@@ -275,6 +295,38 @@ class Indexes(Case):
             self.assertEqual(self.search(old, "cached"), (before, before))
             old.execute("commit")
 
+    @marks.observes("execution")
+    def test_a_write_does_not_make_the_next_search_read_the_index(self):
+        self.create("followed", 300)
+        for node in (self.leader, self.leader % 3 + 1):
+            sql, old, other = self.connect(node), self.connect(node), self.connect(node)
+            self.assert_cache_follows(self.cluster, sql, self.sql, "followed")
+            misses = self.cache_misses(self.cluster)
+            old.execute("begin isolation level repeatable read")
+            before, _ = self.search(old, "followed")
+            sql.execute("delete from followed where id = %s", before[0])
+            other.execute("begin")
+            other.execute("delete from followed where id = %s", before[1])
+            other.execute(f"insert into followed values (-{node}, 0, '{QUERY}')")
+            self.assert_exact(other, "followed")
+            self.assert_exact(sql, "followed")
+            self.assertEqual(self.search(old, "followed"), (before, before))
+            other.execute("rollback")
+            old.execute("commit")
+            self.assert_exact(other, "followed")
+            self.assertEqual(self.cache_misses(self.cluster), misses)
+
+    @marks.observes("execution")
+    def test_cached_codes_after_loads_and_rebuilds(self):
+        self.create("reloaded", 300)
+        sql = self.connect(self.leader % 3 + 1)
+        for change in (lambda: fill(self.sql, "reloaded", range(301, 1_500)), lambda: fill(self.sql, "reloaded", range(1_500, 7_000)),
+                       lambda: self.sql.execute("reindex table reloaded"),
+                       lambda: (self.sql.execute("truncate reloaded"), fill(self.sql, "reloaded", range(2, 301)))):
+            self.assert_cache_follows(self.cluster, sql, self.sql, "reloaded")
+            change()
+            self.assert_exact(sql, "reloaded", rest="limit 250", rows=250)
+
     def test_serializable_notices_a_nearer_row(self):
         self.create("skewed", 100)
         for node in (self.leader, self.leader % 3 + 1):
@@ -390,12 +442,16 @@ class Copies(Case):
     @marks.observes("plans")
     def test_split_tables_and_a_failover(self):
         self.create("spread", 1_500)
+        for sql in map(self.connect, NODES):
+            self.assert_cache_follows(self.cluster, sql, self.sql, "spread")
         for name in ("spread", "spread_near"):
             stored, = (table for table in self.database.stored_tables() if table.endswith(f".{name}"))
             self.database.detach(stored)
             for position, key in enumerate((b"\x81\x50", b"\x82\x02")):
                 self.database.split(stored, position, base64.urlsafe_b64encode(key).decode().rstrip("="))
             self.database.spread_leaders(stored)
+        for sql in map(self.connect, NODES):
+            self.assert_cache_follows(self.cluster, sql, self.sql, "spread")
         victim = self.leader % 3 + 1
         for nodes in (NODES, [node for node in NODES if node != victim]):
             for sql in map(self.connect, nodes):
@@ -424,5 +480,10 @@ class Standby(Searches, test_standby.Case):
                 return False
 
         self.west.cluster.wait(has_all_rows, "the standby has the rows")
-        with postgres.connect(self.west.cluster) as sql:
+        with postgres.connect(self.west.cluster) as sql, postgres.connect(self.east.cluster) as primary:
+            def await_write():
+                rows = "select id, v::text from items order by id"
+                self.west.cluster.wait(lambda: sql.execute(rows).fetchall() == primary.execute(rows).fetchall(), "the standby has the write")
+
             self.assert_exact(sql, "items")
+            self.assert_cache_follows(self.west.cluster, sql, primary, "items", await_write)

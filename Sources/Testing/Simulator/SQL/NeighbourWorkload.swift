@@ -40,12 +40,20 @@ final class NeighbourWorkload {
   }
 
   func act(_ connection: SQLConnection) throws(SQLError) {
-    // Nobody writes during every other second, so that the nodes cache the codes.
-    let mayWrite = clients.world.now.nanoseconds / 1_000_000_000 % 2 == 0
+    // Nobody writes during every third second, so that the nodes cache the codes at cluster version 3 too.
+    let mayWrite = clients.world.now.nanoseconds / 1_000_000_000 % 3 != 1
     let level = clients.pick(["read committed", "repeatable read", "serializable"])
     try connection.query("begin isolation level \(level); set local enable_seqscan = off")
     for _ in 0...below(3) {
-      try mayWrite && below(2) == 0 ? write(connection) : search(connection)
+      switch mayWrite ? below(8) : 7 {
+      case 0:
+        try connection.query("savepoint undone")
+        try write(connection)
+        try search(connection)
+        try connection.query("rollback to undone")
+      case 1...3: try write(connection)
+      default: try search(connection)
+      }
       connection.sleep(.microseconds(below(10_000)))
     }
     try search(connection)
