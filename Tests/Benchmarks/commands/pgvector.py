@@ -2,7 +2,7 @@
 
     vector/ROWS/build            CPU time of CREATE INDEX                                      at most 1 x
     vector/ROWS/query            CPU time of a query for the 10 nearest rows                   at most 2.5 x
-    vector/ROWS/changing         the same just after an update, when no cache has the codes
+    vector/ROWS/changing         the same just after an update
     vector/ROWS/exact            the query before the index exists                             at most 0.4 x
     vector/ROWS/follower         the query through a node that does not lead the table
     vector/ROWS/recall           the share of the true 10 nearest rows that the query finds    at least 0.95
@@ -20,7 +20,6 @@ import json
 import os
 import statistics
 import struct
-import time
 
 import numpy
 import psycopg
@@ -29,6 +28,7 @@ from harness import embeddings
 from harness import options as common
 from harness.failures import Failed, Missing
 from harness.filestore import FileStore
+from harness.machine import precise_cpu_seconds
 from harness.measurements import Measurement
 from harness.postgres import Postgres
 from harness.testbed import Testbed, say
@@ -40,11 +40,6 @@ RATIOS_MAX = {"build": 1, "query": 2.5, "exact": 0.4}
 # A filter keeps the rows whose `bucket`, which is their id modulo 1 000, is below a number.
 FILTERS = {"recall": None, "recall-50%": 500, "recall-2%": 20, "recall-0.1%": 1}
 EXACT_QUERIES = 20
-
-
-def cpu_seconds(pids):
-    """Reads the CPU clocks of other processes, whose identifiers clock_getcpuclockid(3) computes like this."""
-    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
 
 
 class Items:
@@ -84,9 +79,9 @@ class Items:
         self.directions[updated], self.directions[deleted], self.ids[deleted] = directions[:count], directions[count:2 * count], added
 
     def timed(self, action):
-        before = cpu_seconds(self.pids)
+        before = precise_cpu_seconds(self.pids)
         action()
-        return cpu_seconds(self.pids) - before
+        return precise_cpu_seconds(self.pids) - before
 
     def build(self):
         return self.timed(lambda: self.connection.execute("create index items_nearest on items using hnsw (embedding vector_cosine_ops)"))

@@ -114,3 +114,8 @@ def last_lines(path, count=5):
         return ""
     with open(path, encoding="utf-8", errors="replace") as file:
         return "".join(file.readlines()[-count:])
+
+
+def precise_cpu_seconds(pids):
+    """Reads the CPU clocks of other processes, whose identifiers clock_getcpuclockid(3) computes like this."""
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
