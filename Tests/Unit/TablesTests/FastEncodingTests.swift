@@ -15,6 +15,16 @@ import Testing
     }
   }
 
+  @Test(arguments: [0...0, 0...0x1F, 8...13, 0x20...0x7F, 0x7F...0x80, 0...0xFF] as [ClosedRange<UInt8>])
+  func aSearchTellsTheBytesOfARangeFromAllOthers(range: ClosedRange<UInt8>) {
+    for byte in UInt8.min...UInt8.max {
+      [byte].withBytes { bytes in
+        #expect(bytes.firstOffset(from: 0, to: 1) { $0.within(range) } == (range.contains(byte) ? 0 : 1))
+        #expect(bytes.firstOffset(from: 0, to: 1) { $0.outside(range) } == (range.contains(byte) ? 1 : 0))
+      }
+    }
+  }
+
   @Test func aSearchFindsTheFirstMatchInItsRange() {
     var random = SeededRandom(seed: 1)
     for count in 0...50 {
@@ -22,7 +32,7 @@ import Testing
       for start in 0...count {
         let end = start + Int(random.below(UInt64(count - start + 1)))
         for byte in [0, 0x22, bytes.last ?? 1] {
-          let found = bytes.withBytes { $0.firstOffset(from: start, to: end) { $0 .== SIMD16(repeating: byte) } }
+          let found = bytes.withBytes { $0.firstOffset(from: start, to: end) { $0.equal(to: byte) } }
           #expect(found == bytes[start..<end].firstIndex(of: byte) ?? end)
           #expect(bytes.withBytes { $0.offset(of: byte, from: start) } == bytes[start...].firstIndex(of: byte) ?? count)
         }

@@ -76,8 +76,8 @@ package struct CSVTokenizer {
     // A search for a byte that has no meaning in this dialect is replaced by a second search for the line feed.
     let escape = dialect.backslashEscapes == nil ? lineFeed : backslash
     cursor.skip { block in
-      let breaks = lanes(block, lineFeed) .| lanes(block, carriageReturn)
-      return breaks .| lanes(block, delimiter) .| lanes(block, escape)
+      let breaks = block.equal(to: lineFeed) | block.equal(to: carriageReturn)
+      return breaks | block.equal(to: delimiter) | block.equal(to: escape)
     }
     return .text(start..<cursor.offset)
   }
@@ -94,7 +94,7 @@ package struct CSVTokenizer {
       return token == .unfinishedEscape ? .unclosedQuote : token
     }
     let escape = dialect.backslashEscapes == nil ? quote : backslash
-    cursor.skip { lanes($0, quote) .| lanes($0, escape) }
+    cursor.skip { $0.equal(to: quote) | $0.equal(to: escape) }
     return .quotedText(start..<cursor.offset)
   }
 }
@@ -102,11 +102,6 @@ package struct CSVTokenizer {
 private var lineFeed: UInt8 { 0x0A }
 private var carriageReturn: UInt8 { 0x0D }
 private var backslash: UInt8 { 0x5C }
-
-/// Marks the lanes of `block` that hold `byte`.
-@inline(__always) private func lanes(_ block: SIMD16<UInt8>, _ byte: UInt8) -> SIMDMask<SIMD16<Int8>> {
-  block .== SIMD16(repeating: byte)
-}
 
 /// A position in the buffer of one call of the tokenizer.
 private struct Cursor {
@@ -128,7 +123,7 @@ private struct Cursor {
     return true
   }
 
-  @inline(__always) mutating func skip(until matches: (SIMD16<UInt8>) -> SIMDMask<SIMD16<Int8>>) {
+  @inline(__always) mutating func skip(until matches: (ByteBlock) -> ByteBlock.Matches) {
     offset = bytes.firstOffset(from: offset, to: bytes.count, where: matches)
   }
 

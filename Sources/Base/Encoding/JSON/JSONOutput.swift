@@ -32,8 +32,8 @@ extension FieldWriter {
 }
 
 /// Marks quotes, backslashes and control characters.
-@inlinable @inline(__always) func needEscapes(_ bytes: SIMD16<UInt8>) -> SIMDMask<SIMD16<Int8>> {
-  (bytes .< SIMD16(repeating: 0x20)) .| quotesAndBackslashes(bytes)
+@inlinable @inline(__always) func needEscapes(_ bytes: ByteBlock) -> ByteBlock.Matches {
+  bytes.within(0...0x1F) | quotesAndBackslashes(bytes)
 }
 
 package func appendJSONString(_ text: String, to out: inout [UInt8]) {

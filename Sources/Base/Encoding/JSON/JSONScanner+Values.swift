@@ -8,7 +8,7 @@ extension JSONScanner {
     while offset < end {
       if bytes[offset] != UInt8(ascii: "\\") {
         let run = offset
-        offset = bytes.firstOffset(from: run, to: end) { $0 .== SIMD16(repeating: UInt8(ascii: "\\")) }
+        offset = bytes.firstOffset(from: run, to: end) { $0.equal(to: UInt8(ascii: "\\")) }
         out.appendBytes(bytes.part(run, offset - run))
       } else {
         offset += unescapeOne(at: offset, to: &out)

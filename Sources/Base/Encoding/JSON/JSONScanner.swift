@@ -125,10 +125,7 @@
 
   /// Advances to the next quote, backslash, control character or byte that is not ASCII.
   @inline(__always) private mutating func skipPlain() {
-    offset = bytes.firstOffset(from: offset, to: end) {
-      // Bytes that are not ASCII are negative.
-      (unsafeBitCast($0, to: SIMD16<Int8>.self) .< SIMD16(repeating: 0x20)) .| quotesAndBackslashes($0)
-    }
+    offset = bytes.firstOffset(from: offset, to: end) { $0.outside(0x20...0x7F) | quotesAndBackslashes($0) }
   }
 
   private mutating func skipEscape() throws(JSONError) {
@@ -198,7 +195,7 @@
 
   private mutating func digits(_ start: Int) throws(JSONError) {
     let first = offset
-    offset = bytes.firstOffset(from: offset, to: end) { $0 &- SIMD16(repeating: 0x30) .> SIMD16(repeating: 9) }
+    offset = bytes.firstOffset(from: offset, to: end) { $0.outside(0x30...0x39) }
     guard offset > first else { throw JSONError(kind: .badNumber, offset: start) }
   }
 
@@ -263,8 +260,8 @@
   }
 }
 
-@inlinable @inline(__always) func quotesAndBackslashes(_ bytes: SIMD16<UInt8>) -> SIMDMask<SIMD16<Int8>> {
-  (bytes .== SIMD16(repeating: UInt8(ascii: "\""))) .| (bytes .== SIMD16(repeating: UInt8(ascii: "\\")))
+@inlinable @inline(__always) func quotesAndBackslashes(_ bytes: ByteBlock) -> ByteBlock.Matches {
+  bytes.equal(to: UInt8(ascii: "\"")) | bytes.equal(to: UInt8(ascii: "\\"))
 }
 
 /// Returns the length of the UTF-8 sequence at `offset`, or 0 if it is invalid (overlong, surrogate, truncated, or

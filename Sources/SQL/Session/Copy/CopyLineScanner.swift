@@ -60,7 +60,7 @@ struct CopyLineScanner {
       let startsMarker = scanned == 0 && bytes[0] == backslash
       if !startsMarker {
         scanned = bytes.firstOffset(from: scanned, to: bytes.count) {
-          $0.lanes(lineFeed) .| $0.lanes(carriageReturn) .| $0.lanes(special)
+          $0.equal(to: lineFeed) | $0.equal(to: carriageReturn) | $0.equal(to: special)
         }
         guard scanned < bytes.count else { break }
       }
@@ -85,7 +85,7 @@ struct CopyLineScanner {
     let escape = escape
     let counted = style == .lineFeed ? lineFeed : carriageReturn
     scanned = bytes.firstOffset(from: scanned, to: bytes.count) {
-      $0.lanes(quote) .| $0.lanes(escape) .| $0.lanes(counted)
+      $0.equal(to: quote) | $0.equal(to: escape) | $0.equal(to: counted)
     }
     guard scanned < bytes.count else { return true }
     if bytes[scanned] == quote {
@@ -164,8 +164,3 @@ struct CopyLineScanner {
 var lineFeed: UInt8 { 0x0A }
 var carriageReturn: UInt8 { 0x0D }
 var backslash: UInt8 { 0x5C }
-
-extension SIMD16 where Scalar == UInt8 {
-  /// Marks the lanes that hold `byte`.
-  @inline(__always) func lanes(_ byte: UInt8) -> SIMDMask<SIMD16<Int8>> { self .== SIMD16(repeating: byte) }
-}

@@ -124,8 +124,7 @@ struct CopyWriter {
   private func nextEscape(in field: UnsafeRawBufferPointer, from start: Int) -> Int {
     let delimiter = options.delimiter
     return field.firstOffset(from: start, to: field.count) { block in
-      let controls = block &- SIMD16(repeating: 8) .< SIMD16(repeating: 6)
-      return controls .| block.lanes(backslash) .| block.lanes(delimiter)
+      block.within(8...13) | block.equal(to: backslash) | block.equal(to: delimiter)
     }
   }
 
@@ -152,8 +151,8 @@ struct CopyWriter {
     let delimiter = options.delimiter
     let quote = options.quote
     let stop = field.firstOffset(from: 0, to: field.count) { block in
-      let breaks = block.lanes(lineFeed) .| block.lanes(carriageReturn)
-      return breaks .| block.lanes(delimiter) .| block.lanes(quote)
+      let breaks = block.equal(to: lineFeed) | block.equal(to: carriageReturn)
+      return breaks | block.equal(to: delimiter) | block.equal(to: quote)
     }
     return stop < field.count
   }
@@ -164,7 +163,7 @@ struct CopyWriter {
     line.append(quote)
     var start = 0
     while start < field.count {
-      let stop = field.firstOffset(from: start, to: field.count) { $0.lanes(quote) .| $0.lanes(escape) }
+      let stop = field.firstOffset(from: start, to: field.count) { $0.equal(to: quote) | $0.equal(to: escape) }
       line.appendBytes(field.part(start, stop - start))
       if stop < field.count { line += [escape, field[stop]] }
       start = stop + 1

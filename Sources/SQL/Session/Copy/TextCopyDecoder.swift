@@ -167,7 +167,7 @@ final class TextCopyDecoder: CopyDecoder {
     let special = isCSV ? options.quote : backslash
     var start = 0
     for _ in 0..<countMax {
-      var end = bytes.firstOffset(from: start, to: length) { $0.lanes(delimiter) .| $0.lanes(special) }
+      var end = bytes.firstOffset(from: start, to: length) { $0.equal(to: delimiter) | $0.equal(to: special) }
       if let marker, isField(marker, at: start, of: bytes.part(0, length)) {
         defaults.append(fields.count)
         fields.append(nil)
@@ -271,7 +271,7 @@ private struct FieldDecoder {
 
   /// Copies bytes to the value until it reaches one of these two, which it returns. Returns nil at the end of the line.
   mutating func copy(until first: UInt8, _ second: UInt8) -> UInt8? {
-    let stop = bytes.firstOffset(from: offset, to: end) { $0.lanes(first) .| $0.lanes(second) }
+    let stop = bytes.firstOffset(from: offset, to: end) { $0.equal(to: first) | $0.equal(to: second) }
     if stop > offset, let source = bytes.baseAddress {
       (output + count).copyMemory(from: source + offset, byteCount: stop - offset)
       count += stop - offset

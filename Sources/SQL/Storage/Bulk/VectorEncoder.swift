@@ -289,7 +289,7 @@ extension FieldWriter {
   }
 
   private mutating func writeKeyString(_ bytes: UnsafeRawBufferPointer, mask: UInt8) {
-    let plain = mask == 0 ? bytes.firstOffset(from: 0, to: bytes.count) { $0 .<= SIMD16(repeating: 1) } : 0
+    let plain = mask == 0 ? bytes.firstOffset(from: 0, to: bytes.count) { $0.within(0...1) } : 0
     writeBytes(bytes.part(0, plain))
     for byte in bytes.rest(plain) {
       if byte <= 1 { writeKeyByte(1 ^ mask) }

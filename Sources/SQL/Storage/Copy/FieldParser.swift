@@ -194,7 +194,7 @@ package struct FieldParser {
   }
 
   private static func characterCount(of text: UnsafeRawBufferPointer) -> Int {
-    let asciiCount = text.firstOffset(from: 0, to: text.count) { $0 .>= SIMD16(repeating: 0x80) }
+    let asciiCount = text.firstOffset(from: 0, to: text.count) { $0.outside(0...0x7F) }
     var count = asciiCount
     for offset in asciiCount..<text.count where text[offset].startsCharacter { count += 1 }
     return count

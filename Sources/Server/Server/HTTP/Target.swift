@@ -20,7 +20,7 @@ struct Target {
     guard isWellFormed else { return }
     var start = 1
     while start <= end {
-      let slash = bytes.firstOffset(from: start, to: end) { $0 .== SIMD16(repeating: UInt8(ascii: "/")) }
+      let slash = bytes.firstOffset(from: start, to: end) { $0.equal(to: UInt8(ascii: "/")) }
       if count < 6 { segments[count] = start..<slash }
       count += 1
       start = slash + 1

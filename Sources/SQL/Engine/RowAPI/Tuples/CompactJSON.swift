@@ -32,7 +32,7 @@ enum CompactJSON {
     var offset = start &+ 1
     while offset < text.count {
       offset = text.firstOffset(from: offset, to: text.count) {
-        ($0 .== SIMD16(repeating: UInt8(ascii: "\""))) .| ($0 .== SIMD16(repeating: UInt8(ascii: "\\")))
+        $0.equal(to: UInt8(ascii: "\"")) | $0.equal(to: UInt8(ascii: "\\"))
       }
       if offset < text.count, text[offset] == UInt8(ascii: "\"") { return offset &+ 1 }
       offset &+= 2
