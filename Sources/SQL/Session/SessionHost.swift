@@ -34,6 +34,8 @@ package protocol SessionHost: AnyObject {
   func releaseWorker() -> Bool
   /// Moves a guest from its storage lane to its home lane, unless the statement keeps coming back (Docs/Decisions/0186).
   func returnHome()
+  /// Counts a client's statement that has used tables. The host chooses the session's lanes by these counts (Docs/Decisions/0374).
+  func countStatement(using shards: ShardUse)
 
   /// Whether the session's connection is in another lane than its transactions.
   var isGuest: Bool { get }
@@ -72,11 +74,20 @@ extension SessionHost {
   package var isGuest: Bool { false }
   package var isAwayFromStorage: Bool { false }
   package func returnHome() {}
+  package func countStatement(using shards: ShardUse) {}
   package func yieldIfDue() {}
   package func beginShortStep() {}
   package func releaseWorker() -> Bool { false }
   /// Without a relay, a listener gets its notifications only when it catches up.
   package func pollNotifications() {}
+}
+
+/// Where the tables of a statement are stored.
+package enum ShardUse: Sendable {
+  /// All are in the shard that has the database's catalog.
+  case catalogShard
+  /// At least one is in another colocation group, or has shards of its own.
+  case otherShards
 }
 
 package enum Interruption: Sendable {

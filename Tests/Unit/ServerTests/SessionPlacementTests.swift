@@ -52,19 +52,4 @@ import Testing
     // With two lanes, one would have all connections.
     #expect(moves([10, 0, nil], leader: 0, mode: .spread).isEmpty)
   }
-
-  @Test func aGuestWhoseRequestsAreForwardedReturnsHomeForAWhile() {
-    let trial = GuestTrial()
-    func round(exchanges: Int, delayed: Int, isGuest: Bool, at seconds: UInt64) -> Bool {
-      for _ in 0..<exchanges { trial.countExchange() }
-      for _ in 0..<delayed { trial.countDelayedRequest() }
-      return trial.shouldBeGuest(isGuest: isGuest, at: .zero + .seconds(seconds))
-    }
-    #expect(round(exchanges: 100, delayed: 100, isGuest: false, at: 1))
-    #expect(round(exchanges: 100, delayed: 10, isGuest: true, at: 2))
-    #expect(round(exchanges: 10, delayed: 10, isGuest: true, at: 3))
-    #expect(!round(exchanges: 10, delayed: 10, isGuest: true, at: 4))
-    #expect(!round(exchanges: 100, delayed: 100, isGuest: false, at: 63))
-    #expect(round(exchanges: 100, delayed: 100, isGuest: false, at: 64))
-  }
 }

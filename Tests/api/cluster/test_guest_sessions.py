@@ -57,6 +57,48 @@ class GuestSessions(unittest.TestCase):
         self.cluster.wait(lambda: self.admin.execute(waiting, [session.info.backend_pid]).rowcount, "it waits")
         return result
 
+    def create_groups(self):
+        self.admin.execute("set filestore.shard_by = 'partition'")
+        self.admin.execute("create table accounts (k int primary key, v int) partition by hash (k)")
+        for remainder in range(LANES):
+            self.admin.execute(f"create table accounts_{remainder} partition of accounts for values with (modulus {LANES}, remainder {remainder})")
+        self.admin.execute("insert into accounts select g, 0 from generate_series(0, 8) g")
+        self.admin.execute("grant select, update on accounts to ada")
+
+    def use_until(self, table, sessions, condition, what):
+        def use():
+            for session in sessions:
+                for key in range(8):
+                    self.assertEqual(session.execute(f"select v from {table} where k = %s", [key]).fetchone(), (0,))
+            return condition()
+
+        self.cluster.wait(use, what)
+
+    def test_only_the_sessions_that_use_the_shard_of_the_catalog_are_guests(self):
+        sessions = self.guests(LANES)
+        self.create_groups()
+        self.admin.close()
+        self.use_until("accounts", sessions, lambda: self.metric("sql_guest_sessions") == 0, "the guests return home")
+        for _ in range(LANES):
+            session = self.enterContext(postgres.connect(self.cluster))
+            session.execute("set enable_result_cache = off")
+            session.execute("select v from accounts where k = 1")
+            self.assertEqual(self.metric("sql_guest_sessions"), 0)
+        self.use_until("items", [session], lambda: self.metric("sql_guest_sessions") == 1, "one session becomes a guest")
+
+    def test_a_guest_that_uses_a_detached_table_returns_home(self):
+        self.admin.execute("create table notes as select k, v from items; grant select on notes to ada")
+        sessions = self.guests(2)
+
+        def run_job(kind, body):
+            shard = retrying(self.api.call, "GET", "/v1/shards?table=notes").json["shards"][0]["id"]
+            job = retrying(self.api.call, "POST", f"/v1/shards/{shard}/{kind}", body).json["id"]
+            self.cluster.wait(lambda: self.api.call("GET", f"/v1/jobs/{job}").json["state"] == "done", f"the {kind} is done")
+
+        run_job("detach", {"table": "notes"})
+        run_job("move", {"from": "n1", "to": "n1.1"})
+        self.use_until("notes", sessions, lambda: self.metric("sql_guest_sessions") == 1, "only the idle session is still a guest")
+
     def test_a_statement_goes_to_its_shard_once_and_sends_no_message(self):
         (session,) = self.guests(1)
         statements = ["select v from items where k = 1", "select v from items where tag = 'tag 2'", "select count(*) from items",

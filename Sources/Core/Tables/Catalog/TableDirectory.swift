@@ -95,6 +95,9 @@ package final class TableDirectory: Sendable {
   /// Whether any table has left its colocation group's shard.
   package var hasDetachedTables: Bool { !detached.isEmpty }
 
+  /// Whether this table has left its colocation group's shard.
+  package func isDetached(_ table: TableID) -> Bool { detached.contains(table) }
+
   /// Returns a table if it has shards of its own, and so has a `SchemaEpoch`. It has either left its colocation group's shard, to which
   /// it never returns, or was created without a group.
   package func detachedTable(named name: String) -> TableID? {

@@ -133,9 +133,10 @@ package final class ExecutionContext: WriteContext, SortContext {
     if kernelRunner != nil { kernelRunner = nil }
   }
 
-  /// Notes the colocation group of a table whose rows the execution uses.
-  @inline(__always) func note(group other: TableID?) {
-    guard let other else { return }
+  /// Notes a table whose rows the execution uses.
+  @inline(__always) func noteUse(of layout: TableLayout) {
+    guard let other = layout.group else { return }
+    environment.noteUse(of: layout.stored.id, inGroup: other)
     if let group, group != other { environment.noteCrossedGroups() }
     group = other
   }

@@ -4,6 +4,7 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
+import FSSchema
 import FSTables
 
 /// What a running plan needs of its statement: the rows of the transaction, and space for intermediate results.
@@ -103,6 +104,8 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   func usage(of relation: OID) -> UsageCounters
   /// Counts the client's statement as one that has used several colocation groups.
   func noteCrossedGroups()
+  /// Notes that the client's statement uses the rows of a stored table. `group` is its `Table.groupID`.
+  func noteUse(of table: TableID, inGroup group: TableID)
   var now: Instant { get }
   /// The shards that have been read. They are noted only while this is not nil.
   var shardsRead: Set<ShardID>? { get set }

@@ -131,7 +131,7 @@ package final class TableWriter {
     let environment = context.environment
     let generation = environment.directoryGeneration
     try resolved.resolve(environment, generation: generation)
-    context.note(group: resolved.layout.group)
+    context.noteUse(of: resolved.layout)
     if !secondary.isEmpty, environment.storage.hasUnsentEntries(of: resolved.layout.stored.id) {
       throw changedDuringSort
     }

@@ -56,8 +56,10 @@ final class StatementTracker {
     }
     var sqlState: String?
     node.hasCrossedGroups = false
+    node.shardUse = nil
     defer {
       if node.hasCrossedGroups { statements.current.counters.crossGroupCalls = 1 }
+      if let shards = node.shardUse { node.host.countStatement(using: shards) }
       let duration = node.host.now - start
       let sample = StatementSample(
         startedAt: startedAt, duration: duration, counters: statements.current.counters, hasFailed: sqlState != nil,

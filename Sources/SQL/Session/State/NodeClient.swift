@@ -25,6 +25,8 @@ package final class NodeClient: StorageSession {
   var traffic = DataTraffic()
   /// Whether a plan or a commit has used several colocation groups since the client's statement began.
   var hasCrossedGroups = false
+  /// Nil if no plan has used a permanent table since the client's statement began.
+  var shardUse: ShardUse?
   /// Changes whenever the session takes an explicit lock, or may have waited for any lock. See `SequenceBatches`.
   var synchronizations: UInt64 = 0
   private var shared = SQLEngine.View()
@@ -284,6 +286,12 @@ package final class NodeClient: StorageSession {
     guard location != nil || database == .standard else { throw SQLError.dropped(database) }
     lastLocation = location
     return location
+  }
+
+  /// Updates `shardUse` for a stored table whose rows the statement uses.
+  func noteUse(of table: TableID, inGroup group: TableID) {
+    guard shardUse != .otherShards, let lastLocation else { return }
+    shardUse = lastLocation.sharesShard(with: table, inGroup: group) ? .catalogShard : .otherShards
   }
 
   /// Refreshes the directory, and creates the catalog of the default database if nothing has needed it yet.

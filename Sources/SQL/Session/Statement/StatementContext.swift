@@ -213,6 +213,7 @@ extension StatementContext: ExecutionEnvironment {
   }
 
   package func noteCrossedGroups() { node.hasCrossedGroups = true }
+  package func noteUse(of table: TableID, inGroup group: TableID) { node.noteUse(of: table, inGroup: group) }
 
   package func planScan(ofLeaf leaf: TableDescriptor, in tree: PartitionTree, for whole: Scan) throws -> Scan {
     try LeafScanPlanner(tree).scan(of: leaf, for: whole, self)

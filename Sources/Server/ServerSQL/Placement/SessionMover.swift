@@ -50,7 +50,9 @@ final class SessionMover {
       }
       fiber.withdrawMove()
       let leader = node.servingLane(ofTable: catalog)
-      let storageLane = storageLane(of: fiber, catalog: catalog, at: now)
+      let hasGroups = sql.storageLanes.hasGroups(catalog: catalog)
+      let followsCatalog = fiber.catalogAffinity.review(databaseHasGroups: hasGroups, at: now)
+      let storageLane = followsCatalog ? sql.storageLanes.lane(forCatalog: catalog) : nil
       if let lane = placement.takeDestination(leader: leader, isActive: connection.lastReceived > since) {
         // A policy from before the login may lack the session's role or token, and the lane would then end the session.
         if slots[lane.index].policyReadAt.load(ordering: .relaxed) >= state.loggedInAt.nanoseconds {
@@ -69,13 +71,6 @@ final class SessionMover {
     for lane in outdated {
       lanes.run(in: lane) { _ = $0.clients.access.lease.isConfirmed(since: now, at: $0.clients.now) }
     }
-  }
-
-  /// Returns nil if the session should use its home lane.
-  private func storageLane(of fiber: SessionFiber, catalog: String, at now: Instant) -> LaneID? {
-    guard let lane = sql.storageLanes.lane(forCatalog: catalog) else { return nil }
-    guard sql.storageLanes.hasSeveralShards(catalog: catalog) else { return lane }
-    return fiber.guestTrial.shouldBeGuest(isGuest: fiber.storageLane != lanes.own, at: now) ? lane : nil
   }
 
   /// Returns false if the session has to stay for now.

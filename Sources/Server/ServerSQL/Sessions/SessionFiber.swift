@@ -48,7 +48,7 @@ final class SessionFiber: @unchecked Sendable {
   /// Nil if tracing is off. Only the session's fiber uses it.
   let spans: SessionTracer?
   var endpoints: SessionEndpoints?
-  let guestTrial = GuestTrial()
+  let catalogAffinity = CatalogAffinity()
   /// Who is charged for a trap. A session that serves several roles changes it on the lane.
   var owner: TrapOwner
   /// The pid of the session that has started this one, and is responsible for ending it.
@@ -344,10 +344,7 @@ extension SessionFiber: SessionHost {
     let commits = request.commits
     if commits { hasRequestedCommit = true }
     let reply = fiber.on(storage.lane) {
-      guard let reply = node.start(request) else {
-        if !commits { guestTrial.countDelayedRequest() }
-        return waitForReply()
-      }
+      guard let reply = node.start(request) else { return waitForReply() }
       fiber.yieldIfDue(afterWork: Self.workOfRequest)
       return reply
     }
@@ -419,6 +416,8 @@ extension SessionFiber: SessionHost {
     returnCount += 1
     if returnCount <= Self.returnsMax, !fiber.isOnWorker { fiber.move(to: home.lane) }
   }
+
+  func countStatement(using shards: ShardUse) { catalogAffinity.countStatement(using: shards) }
 
   func releaseWorker() -> Bool { exchange(&needsWorker, with: false) && fiber.isOnWorker }
 
@@ -536,7 +535,6 @@ extension SessionFiber: WireStream {
   func beginIdle() {
     fiber.visit(home.lane) {
       isIdle = input.isEmpty
-      guestTrial.countExchange()
       // The request came too late for the statement at which it was aimed.
       clearCancellation()
     }
@@ -546,8 +544,9 @@ extension SessionFiber: WireStream {
     fiber.on(home.lane) {
       self.catalogName = catalogName
       // The first statement should not have to wait for the next round of moves.
-      let lane = home.sessions.storageLanes.lane(forCatalog: catalogName)
-      if let lane, lane != home.lane { propose(SessionMove(storageLane: lane)) }
+      let storageLanes = home.sessions.storageLanes
+      guard let lane = storageLanes.lane(forCatalog: catalogName), lane != home.lane else { return }
+      if !storageLanes.hasGroups(catalog: catalogName) { propose(SessionMove(storageLane: lane)) }
     }
   }
 

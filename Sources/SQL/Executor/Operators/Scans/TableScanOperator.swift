@@ -138,7 +138,7 @@ final class TableScanOperator: Operator {
     usage?.scans.wrappingAdd(1, ordering: .relaxed)
     try table.resolve(environment, generation: generation)
     try index?.resolve(environment, generation: generation)
-    context.note(group: table.layout.group)
+    context.noteUse(of: table.layout)
   }
 
   override func release() {
