@@ -52,4 +52,52 @@ import Testing
     // With two lanes, one would have all connections.
     #expect(moves([10, 0, nil], leader: 0, mode: .spread).isEmpty)
   }
+
+  // MARK: Sessions that mostly use other shards
+
+  /// Returns the connections of each lane after one round, in which all lanes decide at the same time.
+  private func connectionsAfterRound(
+    _ connections: [Int], percents: [Int]? = nil, mode: SessionLanes = .auto, paused: Int? = nil
+  ) -> [Int] {
+    let loads = connections.indices.map { lane in
+      SessionPlacement.LaneLoad(
+        percent: percents?[lane] ?? 10, connections: connections[lane], attracts: lane != paused)
+    }
+    var result = connections
+    for (lane, count) in connections.enumerated() {
+      var placement = SessionPlacement(own: LaneID(index: lane), mode: mode, loads: loads, activeCount: count)
+      for _ in 0..<count {
+        guard let destination = placement.takeDestinationWithoutAffinity(isActive: true) else { continue }
+        result[lane] -= 1
+        result[destination.index] += 1
+      }
+    }
+    return result
+  }
+
+  @Test(arguments: [SessionLanes.auto, .spread]) func sessionsWithoutAffinityUseAllLanes(mode: SessionLanes) {
+    #expect(connectionsAfterRound([128, 0, 0, 0], mode: mode) == [32, 32, 32, 32])
+    #expect(connectionsAfterRound([0, 43, 43, 42], percents: [60, 100, 100, 100], mode: mode) == [32, 32, 32, 32])
+    #expect(connectionsAfterRound([32, 32, 32, 32], percents: [100, 90, 90, 90], mode: mode) == [32, 32, 32, 32])
+  }
+
+  @Test func smallDifferencesMoveNoSession() {
+    for connections in [[2, 0, 0, 0], [36, 28, 32, 32]] { #expect(connectionsAfterRound(connections) == connections) }
+  }
+
+  @Test func lanesThatDecideAtTheSameTimeComeToRest() {
+    for first in stride(from: 0, through: 60, by: 6) {
+      for second in stride(from: 0, through: 60, by: 5) {
+        var connections = [first, second, 40, 40, 1, 0]
+        for _ in 0..<5 { connections = connectionsAfterRound(connections) }
+        #expect(connectionsAfterRound(connections) == connections)
+      }
+    }
+  }
+
+  @Test func evenNumbersOfConnectionsYieldToTheLoad() {
+    #expect(connectionsAfterRound([2, 20], percents: [70, 40]) == [2, 20])
+    #expect(connectionsAfterRound([2, 20], percents: [30, 40], paused: 0) == [2, 20])
+    #expect(connectionsAfterRound([8, 8], percents: [95, 20]) == [6, 10])
+  }
 }

@@ -86,6 +86,15 @@ class GuestSessions(unittest.TestCase):
             self.assertEqual(self.metric("sql_guest_sessions"), 0)
         self.use_until("items", [session], lambda: self.metric("sql_guest_sessions") == 1, "one session becomes a guest")
 
+    def test_sessions_that_use_other_groups_spread_over_all_lanes(self):
+        def fewest():
+            return min(self.metric(f'lane_connections{{lane="{lane}"}}') for lane in range(LANES))
+
+        # These have left the lane of the catalog, where only the test's own connections for HTTP can remain.
+        sessions = self.guests(8 * LANES)
+        self.create_groups()
+        self.use_until("accounts", sessions, lambda: fewest() >= 6, "every lane has about a quarter of the connections")
+
     def test_a_guest_that_uses_a_detached_table_returns_home(self):
         self.admin.execute("create table notes as select k, v from items; grant select on notes to ada")
         sessions = self.guests(2)

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSServer
 
 /// Keeps each SQL connection in the lane that `SessionPlacement` chooses, and its transactions in the one that `StorageLanes` does
-/// (Docs/Decisions/0121 and 0186).
+/// (Docs/Decisions/0121, 0186 and 0374).
 ///
 ///     this lane       a round proposes the move ─► the session is between transactions, and calls `depart` ─► its fiber waits
 ///     next lane       `PostgreSQLHandler.install` ─► the fiber continues
@@ -49,11 +49,15 @@ final class SessionMover {
         continue
       }
       fiber.withdrawMove()
-      let leader = node.servingLane(ofTable: catalog)
       let hasGroups = sql.storageLanes.hasGroups(catalog: catalog)
       let followsCatalog = fiber.catalogAffinity.review(databaseHasGroups: hasGroups, at: now)
       let storageLane = followsCatalog ? sql.storageLanes.lane(forCatalog: catalog) : nil
-      if let lane = placement.takeDestination(leader: leader, isActive: connection.lastReceived > since) {
+      let isActive = connection.lastReceived > since
+      let destination =
+        followsCatalog
+        ? placement.takeDestination(leader: node.servingLane(ofTable: catalog), isActive: isActive)
+        : placement.takeDestinationWithoutAffinity(isActive: isActive)
+      if let lane = destination {
         // A policy from before the login may lack the session's role or token, and the lane would then end the session.
         if slots[lane.index].policyReadAt.load(ordering: .relaxed) >= state.loggedInAt.nanoseconds {
           fiber.propose(SessionMove(storageLane: storageLane ?? lane) { [self] in depart(connection, to: lane) })

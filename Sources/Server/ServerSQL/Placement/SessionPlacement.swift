@@ -13,6 +13,9 @@ import FSServer
 /// needed relief attracts nothing for a minute, because a few heavy sessions would otherwise move back and forth.
 ///
 /// With `spread`, only the last rule applies. In addition, connections leave the leading lane if the node has two or more others.
+///
+/// The leading lane means nothing to a session that mostly uses other shards (`CatalogAffinity`). In both modes, such sessions even
+/// out the lanes' numbers of connections instead, and also follow the last rule.
 struct SessionPlacement {
   /// What a lane has published about itself.
   struct LaneLoad {
@@ -30,6 +33,11 @@ struct SessionPlacement {
   private var vacancies: [Int]
   /// How many more connections leave to relieve this lane.
   private var reliefCount = 0
+  /// The mean number of connections of the serving lanes, rounded up.
+  private let equalShare: Int
+  /// How many more connections may leave because this lane has more than `equalShare`. All lanes decide at the same time, so each
+  /// gives away only its own surplus.
+  private var surplusCount = 0
   /// The lanes that should attract no connections for a while, as a result of this round.
   private(set) var pauses: [(lane: LaneID, time: Nanoseconds)] = []
 
@@ -49,6 +57,12 @@ struct SessionPlacement {
       guard mode == .auto, load?.attracts == true, let percent = load?.percent else { return 0 }
       return percent <= Self.sparePercentMax ? Int.max : percent <= Self.busyPercentMax ? 1 : 0
     }
+    let counts = loads.compactMap { $0?.connections }
+    equalShare = (counts.reduce(0, +) + counts.count - 1) / max(1, counts.count)
+    // A move discards the session's plans, so the small differences that come and go with the clients are ignored.
+    if let count = loads[own.index]?.connections, let fewest = counts.min(), count - fewest > max(2, equalShare / 4) {
+      surplusCount = max(0, count - equalShare)
+    }
     // A single session would only take its load along.
     if activeCount > 1, loads[own.index]?.percent ?? 0 >= Self.saturatedPercent {
       reliefCount = max(1, activeCount / 4)
@@ -64,20 +78,39 @@ struct SessionPlacement {
       return leader
     }
     if mode == .spread, leader == own, loads.count(where: { $0 != nil }) > 2 {
-      return takeEmptiestLane(except: leader, percentMax: .max)
+      return takeEmptiestLane(except: leader) { _ in true }
     }
+    return takeRelief(except: leader, isActive: isActive)
+  }
+
+  /// Like `takeDestination`, for a session that gains nothing from the leading lane.
+  mutating func takeDestinationWithoutAffinity(isActive: Bool) -> LaneID? {
+    takeLaneBelowEqualShare() ?? takeRelief(except: nil, isActive: isActive)
+  }
+
+  /// A lane that is busy with few connections, or that has just needed relief, gets no more.
+  private mutating func takeLaneBelowEqualShare() -> LaneID? {
+    guard surplusCount > 0 else { return nil }
+    surplusCount -= 1
+    let percentMax = max(Self.sparePercentMax, loads[own.index]?.percent ?? 0)
+    return takeEmptiestLane(except: nil) { [equalShare] load in
+      load.connections < equalShare && load.attracts && load.percent <= percentMax
+    }
+  }
+
+  private mutating func takeRelief(except leader: LaneID?, isActive: Bool) -> LaneID? {
     guard isActive, reliefCount > 0 else { return nil }
     reliefCount -= 1
-    let lane = takeEmptiestLane(except: leader, percentMax: Self.sparePercentMax)
+    let lane = takeEmptiestLane(except: leader) { $0.percent <= Self.sparePercentMax }
     if lane != nil { pauses.append((own, Self.pauseAfterRelief)) }
     return lane
   }
 
   /// Returns the other lane with the fewest connections, and counts one more for it.
-  private mutating func takeEmptiestLane(except leader: LaneID?, percentMax: Int) -> LaneID? {
+  private mutating func takeEmptiestLane(except leader: LaneID?, where accepts: (LaneLoad) -> Bool) -> LaneID? {
     var best: (index: Int, load: LaneLoad)?
     for case (let index, let load?) in loads.enumerated() {
-      guard index != own.index, index != leader?.index, load.percent <= percentMax else { continue }
+      guard index != own.index, index != leader?.index, accepts(load) else { continue }
       if let best, (best.load.connections, best.load.percent) <= (load.connections, load.percent) { continue }
       best = (index, load)
     }
