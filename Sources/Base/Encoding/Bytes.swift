@@ -131,6 +131,30 @@ extension Array where Element == UInt8 {
     count &+= source.count
   }
 
+  /// Like `writeBytes`, but copies up to 16 bytes as numbers that may overlap, instead of calling the C library.
+  @inlinable @inline(__always) package mutating func writeShortBytes(_ source: UnsafeRawBufferPointer) {
+    let length = source.count
+    guard length > 0, length <= 16 else { return writeBytes(source) }
+    precondition(length <= remaining, "fields must fit in the reserved buffer")
+    let target = base + count
+    @inline(__always) func copy<Unit: BitwiseCopyable>(_: Unit.Type, at offset: Int) {
+      target.storeBytes(
+        of: source.loadUnaligned(fromByteOffset: offset, as: Unit.self), toByteOffset: offset, as: Unit.self)
+    }
+    if length >= 8 {
+      copy(UInt64.self, at: 0)
+      copy(UInt64.self, at: length &- 8)
+    } else if length >= 4 {
+      copy(UInt32.self, at: 0)
+      copy(UInt32.self, at: length &- 4)
+    } else {
+      copy(UInt8.self, at: 0)
+      copy(UInt8.self, at: length &>> 1)
+      copy(UInt8.self, at: length &- 1)
+    }
+    count &+= length
+  }
+
   @inlinable @inline(__always) package mutating func writeBytes(_ text: StaticString) {
     writeBytes(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
   }

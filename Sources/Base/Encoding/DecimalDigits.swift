@@ -1,4 +1,4 @@
-// Formats numbers in decimal, eight digits at a time.
+// Formats numbers in decimal, eight digits at a time, and reads them.
 
 /// Returns the eight ASCII digits of `value`, which must be below 10⁸, with leading zeros. The first digit is the least
 /// significant byte, so that writing the result in little-endian order gives the text.
@@ -51,4 +51,41 @@ extension FieldWriter {
     let zeros = (digits & 0x0F0F_0F0F_0F0F_0F0F | 1 << 56).trailingZeroBitCount / 8
     write(digits &>> UInt64(truncatingIfNeeded: 8 &* zeros), length: 8 &- zeros)
   }
+}
+
+extension Int64 {
+  /// Reads digits after an optional minus sign. Returns nil if the text has anything else, or if the number does not fit.
+  @inlinable package init?(decimal text: UnsafeRawBufferPointer) {
+    let isNegative = text.first == UInt8(ascii: "-")
+    guard text.count > (isNegative ? 1 : 0) else { return nil }
+    var magnitude: UInt64 = 0
+    for offset in (isNegative ? 1 : 0)..<text.count {
+      let digit = text[offset] &- 0x30
+      guard digit < 10, magnitude <= UInt64(Int64.max) / 10 else { return nil }
+      magnitude = 10 * magnitude + UInt64(digit)
+    }
+    guard magnitude <= UInt64(Int64.max) + (isNegative ? 1 : 0) else { return nil }
+    self.init(truncatingIfNeeded: isNegative ? 0 &- magnitude : magnitude)
+  }
+}
+
+/// Reads a number with an optional minus sign and an optional point, as coefficient × 10^-scale. Returns nil if the text has anything
+/// else, or more than the 18 digits that always fit into 63 bits.
+@inlinable package func shortDecimal(_ text: UnsafeRawBufferPointer) -> (coefficient: Int64, scale: Int)? {
+  let isNegative = text.first == UInt8(ascii: "-")
+  var magnitude: Int64 = 0
+  var digits = 0
+  var point: Int?
+  for offset in (isNegative ? 1 : 0)..<text.count {
+    if text[offset] &- 0x30 < 10, digits < 18 {
+      magnitude = 10 &* magnitude &+ Int64(text[offset] &- 0x30)
+      digits &+= 1
+    } else if text[offset] == UInt8(ascii: "."), point == nil {
+      point = digits
+    } else {
+      return nil
+    }
+  }
+  guard digits > 0 else { return nil }
+  return (isNegative ? -magnitude : magnitude, digits - (point ?? digits))
 }

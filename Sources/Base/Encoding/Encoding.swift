@@ -4,6 +4,7 @@
 //
 // This target has the only JSON scanner (`JSON/`), the only CSV tokenizer (`CSV/`), the only calendar arithmetic, and
 // the only coders for base64, hexadecimal digits and percent-encoding. It knows nothing about tables or requests.
+// `Documents/` navigates the binary form of SQL's `jsonb`, which both SQL and the shards read.
 // Decoders never trap on their input. `CombiningMarks` bounds the time that Unicode libraries spend on a client's text.
 //
 // `JSONScanner` and the `append…` functions work on bytes without allocating, and are used for rows. `JSONValue`,

@@ -40,8 +40,9 @@ import Testing
     }
     for variant in variants.dropFirst() {
       var text: [UInt8] = []
-      let isPrinted = variant.withBytes {
-        JSONBView.appendText(ifPlain: $0.rest(1), levels: 9, isCompact: true, to: &text)
+      let isPrinted = variant.withBytes { cell in
+        guard let stored = try? DocumentPart(cell.rest(1)) else { return false }
+        return JSONBView.appendText(ifPlain: stored, levels: 9, isCompact: true, to: &text)
       }
       if isPrinted { #expect(try JSONB(text: text).bytes == decode(variant).bytes) }
     }

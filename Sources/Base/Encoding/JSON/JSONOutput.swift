@@ -8,10 +8,15 @@ package func appendJSONString(_ text: UnsafeRawBufferPointer, to out: inout [UIn
   if !isPlain { appendJSONString(escaping: text, to: &out) }
 }
 
+/// Whether the text has a quote, a backslash or a control character.
+@inlinable @inline(__always) package func needsJSONEscapes(_ text: UnsafeRawBufferPointer) -> Bool {
+  text.firstOffset(from: 0, to: text.count, where: needEscapes) < text.count
+}
+
 extension FieldWriter {
   /// Writes `text` in quotes. Returns false, and writes nothing, if it needs escapes.
   @inlinable @inline(__always) package mutating func writeJSONString(ifPlain text: UnsafeRawBufferPointer) -> Bool {
-    guard text.firstOffset(from: 0, to: text.count, where: needEscapes) == text.count else { return false }
+    guard !needsJSONEscapes(text) else { return false }
     write(UInt8(ascii: "\""))
     writeBytes(text)
     write(UInt8(ascii: "\""))

@@ -14,17 +14,20 @@ enum JSONBFunctions {
     for (mark, suffix, result) in [("", "", SQLType.jsonb), (">", "_text", .text)] {
       let isText = result == .text
       @Sendable func output(_ part: JSONBView?) -> Datum { (isText ? part?.unquoted : part?.datum) ?? .null }
+      @Sendable func select(in call: Call, _ find: (DocumentPart) throws -> DocumentPart?) throws -> Datum {
+        try call[0].jsonb.withView { output(try find($0.part).map { try JSONBView($0) }) }
+      }
       table.add("->" + mark, [.jsonb, .text], result) { call in
         call[0].jsonb.withView { output($0[key: call[1].bytes]) }
       }
       table.add("->" + mark, [.jsonb, .int4], result) { call in
-        call[0].jsonb.withView { output($0[index: call[1].index]) }
+        try select(in: call) { try $0.element(call[1].index) }
       }
       table.add("#>" + mark, [.jsonb, .textArray], result) { call in
-        call[0].jsonb.withView { output(follow(call[1].array.elements[...], from: $0)) }
+        try select(in: call) { try $0.following(path: call[1].array.elements[...]) }
       }
       table.add("jsonb_extract_path" + suffix, [.jsonb, .text], result, .variadic) { call in
-        call[0].jsonb.withView { output(follow(call.values.dropFirst(), from: $0)) }
+        try select(in: call) { try $0.following(path: call.values.dropFirst()) }
       }
       let value = Field("value", result)
       let elements = rows(of: .array, [value]) { [output($0[$1])] }
@@ -43,15 +46,6 @@ enum JSONBFunctions {
       try call[0].jsonb.withView { try $0.appendIndented(to: &out) }
       return try .checked(out)
     }
-  }
-
-  private static func follow(_ path: ArraySlice<Datum>, from root: JSONBView) -> JSONBView? {
-    var part: JSONBView? = root
-    for step in path {
-      guard !step.isNull, let parent = part else { return nil }
-      part = parent.kind == .array ? Int32(step.string).flatMap { parent[index: Int($0)] } : parent[key: step.bytes]
-    }
-    return part
   }
 
   /// Returns a function that makes a row for each position in a container, one at a time.
@@ -99,7 +93,7 @@ enum JSONBFunctions {
   private static func addContainment(to table: inout FunctionTable) {
     @Sendable func has(_ call: Call, _ key: Datum) throws -> Bool {
       try call.context.checkInterruptOccasionally()
-      return call[0].jsonb.withView { document in key.bytes.withBytes { document.has($0) } }
+      return try call[0].jsonb.withView { document in try key.bytes.withUnsafeBytes { try document.part.has($0) } }
     }
     table.add("@> jsonb_contains", [.jsonb, .jsonb], .bool) { try contains($0[0].jsonb, $0[1].jsonb, $0.context) }
     table.add("<@ jsonb_contained", [.jsonb, .jsonb], .bool) { try contains($0[1].jsonb, $0[0].jsonb, $0.context) }
@@ -113,10 +107,28 @@ enum JSONBFunctions {
   }
 
   private static func contains(_ whole: JSONB, _ part: JSONB, _ context: any FunctionContext) throws -> Datum {
-    func willSearch(bytes: Int) throws {
-      try bytes > SQLLimits.smallValueBytes ? context.checkInterrupt() : context.checkInterruptOccasionally()
+    .bool(try whole.withView { try $0.part.contains(part, context) })
+  }
+}
+
+extension DocumentPart {
+  /// The operator `#>`. Each step is a text or null.
+  package func following(path: ArraySlice<Datum>) throws -> DocumentPart? {
+    var part = self
+    for step in path {
+      guard !step.isNull, let next = try step.bytes.withUnsafeBytes({ try part.following($0) }) else { return nil }
+      part = next
     }
-    return .bool(try whole.withView { whole in try part.withView { try whole.contains($0, willSearch: willSearch) } })
+    return part
+  }
+
+  /// The operator `@>`, which can take long, and therefore checks for interrupts.
+  package func contains(_ pattern: JSONB, _ context: any FunctionContext) throws -> Bool {
+    try pattern.withView { pattern in
+      try contains(pattern.part) { bytes in
+        try bytes > SQLLimits.smallValueBytes ? context.checkInterrupt() : context.checkInterruptOccasionally()
+      }
+    }
   }
 }
 

@@ -160,7 +160,7 @@ package struct FieldParser {
   private static func appendDecimal(
     _ field: UnsafeRawBufferPointer, within limits: (precision: Int, scale: Int)?, to column: ColumnVector
   ) -> Bool {
-    guard let (coefficient, scale) = CanonicalText.decimal(field) else { return false }
+    guard let (coefficient, scale) = shortDecimal(field) else { return false }
     guard let limits else { return column.append(coefficient: coefficient, scale: scale) }
     guard scale <= limits.scale, limits.scale <= ScaledDecimal.scaleMax else { return false }
     let (scaled, overflows) = coefficient.multipliedReportingOverflow(

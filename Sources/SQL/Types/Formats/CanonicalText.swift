@@ -6,38 +6,16 @@ import FSEncoding
 package enum CanonicalText {
   /// The days from 1970 to 2000.
   private static var epochDays: Int64 { 10_957 }
-  /// This many digits always fit into 63 bits.
-  private static var digitsMax: Int { 18 }
 
   package static func boolean(_ text: UnsafeRawBufferPointer) -> Bool? {
     if text.equals("t") || text.equals("true") { return true }
     return text.equals("f") || text.equals("false") ? false : nil
   }
 
-  /// Reads up to 18 digits, with an optional minus sign and an optional point.
-  package static func decimal(_ text: UnsafeRawBufferPointer) -> (coefficient: Int64, scale: Int)? {
-    let isNegative = text.first?.is("-") == true
-    var magnitude: Int64 = 0
-    var digits = 0
-    var point: Int?
-    for offset in (isNegative ? 1 : 0)..<text.count {
-      if text[offset].isDigit, digits < digitsMax {
-        magnitude = 10 &* magnitude &+ Int64(text[offset] &- 0x30)
-        digits &+= 1
-      } else if text[offset].is("."), point == nil {
-        point = digits
-      } else {
-        return nil
-      }
-    }
-    guard digits > 0 else { return nil }
-    return (isNegative ? -magnitude : magnitude, digits - (point ?? digits))
-  }
-
   /// Reads a decimal whose digits and whose power of ten the type represents exactly. Their quotient is then rounded correctly
   /// (William Clinger, "How to read floating point numbers accurately", 1990).
   package static func float(_ text: UnsafeRawBufferPointer, isSingle: Bool) -> Double? {
-    guard let (coefficient, scale) = decimal(text), coefficient != 0 || !text[0].is("-") else { return nil }
+    guard let (coefficient, scale) = shortDecimal(text), coefficient != 0 || !text[0].is("-") else { return nil }
     var power: Int64 = 1
     for _ in 0..<scale { power &*= 10 }
     guard isSingle else { return coefficient.magnitude <= 1 << 53 ? Double(coefficient) / Double(power) : nil }

@@ -2,28 +2,11 @@ import FSEncoding
 
 /// A `jsonb` value, in a binary form that is read in place (Docs/Decisions/0183).
 ///
-/// `JSONBView` describes the form and reads it, and `JSONBBuilder` writes it.
+/// `DocumentPart` describes the form, `JSONBView` reads it, and `JSONBBuilder` writes it.
 ///
 /// Invariant: the bytes are a valid encoding. Only `init(validating:)` accepts bytes from outside this module.
 @usableFromInline package struct JSONB: Sendable {
-  /// The first byte of a value. Values of different kinds sort in this order.
-  package enum Kind: UInt8, Sendable {
-    case null, string, number, boolean, array, object
-
-    package var isScalar: Bool { rawValue < Kind.array.rawValue }
-
-    /// The result of `jsonb_typeof`.
-    package var name: String {
-      switch self {
-      case .null: "null"
-      case .string: "string"
-      case .number: "number"
-      case .boolean: "boolean"
-      case .array: "array"
-      case .object: "object"
-      }
-    }
-  }
+  @usableFromInline package typealias Kind = DocumentPart.Kind
 
   @usableFromInline package let bytes: [UInt8]
 
@@ -86,6 +69,20 @@ import FSEncoding
   }
 }
 
+extension JSONB.Kind {
+  /// The result of `jsonb_typeof`.
+  package var name: String {
+    switch self {
+    case .null: "null"
+    case .string: "string"
+    case .number: "number"
+    case .boolean: "boolean"
+    case .array: "array"
+    case .object: "object"
+    }
+  }
+}
+
 /// A part of a document that keeps the document alive, for code that cannot stay within `JSONB.withView`.
 package struct JSONBSlice {
   private let document: JSONB
@@ -109,10 +106,7 @@ package struct JSONBSlice {
   package func key(at position: Int) -> [UInt8] { withView { [UInt8](copying: $0.key(at: position)) } }
   package func position(ofKey key: [UInt8]) -> Int? { withView { view in key.withBytes { view.position(ofKey: $0) } } }
 
-  package subscript(position: Int) -> JSONBSlice {
-    let part = withView { $0.range(ofValue: position) }
-    return JSONBSlice(document, range.lowerBound + part.lowerBound..<range.lowerBound + part.upperBound)
-  }
+  package subscript(position: Int) -> JSONBSlice { withView { keeping($0[position], of: $0) } }
 
   /// Keeps a part of the view that `withView` has passed.
   package func keeping(_ part: JSONBView, of whole: JSONBView) -> JSONBSlice {

@@ -1,6 +1,6 @@
 import FSEncoding
 
-/// Writes the encoding of one `jsonb` value (`JSONBView`) from front to back.
+/// Writes the encoding of one `jsonb` value (`DocumentPart`) from front to back.
 ///
 /// Between `begin` and `end` come the elements of an array, or a key and a value for each member of an object. Members can come in
 /// any order. Of several with the same key, the last one counts.
@@ -119,7 +119,9 @@ package struct JSONBBuilder {
     }
     let count = ends.count - container.firstItem
     var width = 1
-    while JSONBView.offsetBytes(forSize: bytes.count - container.start + width * (count + 1)) > width { width *= 2 }
+    while DocumentDirectory.offsetBytes(forSize: bytes.count - container.start + width * (count + 1)) > width {
+      width *= 2
+    }
     bytes.appendFields(bytesMax: width * count + 8) { [ends] fields in
       for item in container.firstItem..<ends.count { fields.write(UInt64(ends[item] - container.start), length: width) }
       fields.write(UInt64(count), length: width)
@@ -139,7 +141,7 @@ package struct JSONBBuilder {
   }
 
   @inline(__always) private static func compare(_ a: Member, _ b: Member, in bytes: UnsafeRawBufferPointer) -> Int {
-    JSONBView.compareKeys(bytes.part(a.start, a.keyEnd &- a.start), bytes.part(b.start, b.keyEnd &- b.start))
+    DocumentPart.compareKeys(bytes.part(a.start, a.keyEnd &- a.start), bytes.part(b.start, b.keyEnd &- b.start))
   }
 
   private func keysAscend(in object: Container) -> Bool {

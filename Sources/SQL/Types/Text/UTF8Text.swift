@@ -134,21 +134,6 @@ extension Array where Element == UInt8 {
   }
 }
 
-extension Int64 {
-  /// Reads digits after an optional minus sign. Returns nil if the text has anything else, or if the number does not fit.
-  package init?(decimal text: UnsafeRawBufferPointer) {
-    let isNegative = text.first?.is("-") == true
-    guard text.count > (isNegative ? 1 : 0) else { return nil }
-    var magnitude: UInt64 = 0
-    for offset in (isNegative ? 1 : 0)..<text.count {
-      guard text[offset].isDigit, magnitude <= UInt64(Int64.max) / 10 else { return nil }
-      magnitude = 10 * magnitude + UInt64(text[offset] - 0x30)
-    }
-    guard magnitude <= UInt64(Int64.max) + (isNegative ? 1 : 0) else { return nil }
-    self.init(truncatingIfNeeded: isNegative ? 0 &- magnitude : magnitude)
-  }
-}
-
 /// A cursor for the parsers of values.
 @usableFromInline package struct TextScanner {
   @usableFromInline package let text: [UInt8]
@@ -251,11 +236,10 @@ extension UnsafeRawBufferPointer {
   /// Tests eight bytes at a time. A byte outside 1 to 127 has its highest bit set, either before or after 1 is subtracted from it.
   /// Only a zero borrows from the next byte, and the result is then false in any case.
   @inline(__always) private static func isASCIIWithoutNUL(_ text: UnsafeRawBufferPointer) -> Bool {
-    guard text.count >= 8, let start = text.baseAddress else { return text.allSatisfy { $0 &- 1 < 0x7F } }
-    func flags(at offset: Int) -> UInt64 {
-      let word = start.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
-      return word | (word &- 0x0101_0101_0101_0101)
-    }
+    guard let start = text.baseAddress, !text.isEmpty else { return true }
+    func flags(of word: UInt64) -> UInt64 { (word | (word &- 0x0101_0101_0101_0101)) & 0x8080_8080_8080_8080 }
+    func flags(at offset: Int) -> UInt64 { flags(of: start.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) }
+    guard text.count > 8 else { return flags(of: text.foldedWord) == 0 }
     // The last word may overlap the one before it.
     let last = text.count &- 8
     var found = flags(at: last)
@@ -264,7 +248,17 @@ extension UnsafeRawBufferPointer {
       found |= flags(at: offset)
       offset &+= 8
     }
-    return found & 0x8080_8080_8080_8080 == 0
+    return found == 0
+  }
+
+  /// For one to eight bytes: a word that has each of them at least once, and no other byte. It takes no loop.
+  @inline(__always) var foldedWord: UInt64 {
+    guard count >= 4 else {
+      let bytes = UInt64(self[0]) | UInt64(self[count &>> 1]) &<< 8 | UInt64(self[count &- 1]) &* 0x0101_0000
+      return bytes | bytes &<< 32
+    }
+    return UInt64(loadUnaligned(as: UInt32.self)) &<< 32
+      | UInt64(loadUnaligned(fromByteOffset: count &- 4, as: UInt32.self))
   }
 }
 

@@ -103,7 +103,7 @@ struct CellParser {
   }
 
   private static func append(decimal text: UnsafeRawBufferPointer, as form: CellForm, to out: inout [UInt8]) -> Bool {
-    guard let written = CanonicalText.decimal(text) else { return false }
+    guard let written = shortDecimal(text) else { return false }
     var number = CellForm.normalized(written.coefficient, scale: written.scale)
     if case .fixedDecimal(let scale, let bound) = form {
       guard number.scale <= Int(scale) else { return false }

@@ -166,7 +166,8 @@ final class TuplePrinter {
   private static func append(document cell: UnsafeRawBufferPointer, to out: inout [UInt8]) -> Bool {
     guard let format = cell.first.flatMap(DocumentFormat.init(rawValue:)) else { return false }
     guard format == .binary else { return append(json: cell.rest(1), hasDistinctNames: true, to: &out) }
-    if JSONBView.appendText(ifPlain: cell.rest(1), levels: jsonDepthMax - 1, isCompact: true, to: &out) { return true }
+    guard let stored = try? DocumentPart(cell.rest(1)) else { return false }
+    if JSONBView.appendText(ifPlain: stored, levels: jsonDepthMax - 1, isCompact: true, to: &out) { return true }
     guard let document = try? JSONBView(validating: cell.rest(1)), document.hasLevels(atMost: jsonDepthMax - 1) else {
       return false
     }
