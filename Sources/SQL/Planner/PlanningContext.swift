@@ -23,6 +23,8 @@ package protocol PlanningContext: FunctionContext {
   var disabledRules: RuleSet { get }
   /// Whether the transaction reads under `filestore.as_of`. A plan is valid only for the value with which it was made.
   var readsPast: Bool { get }
+  /// The cluster's version as far as the node knows it. It never decreases, so a plan may rely on it.
+  var clusterVersion: ClusterVersion { get }
   /// Whether the optimizer checks each of its plans. Only tests set this.
   var validatesPlans: Bool { get }
   /// Takes a cursor's name and a table's OID, and returns the stored key of the cursor's current row.

@@ -122,7 +122,19 @@ extension FuzzTarget {
       for _ in 0..<2 { search.writeSized(row) }
       return search.bytes
     }
-    return [writer.bytes] + searches
+    // Each instruction for documents, on a row with {"a": [7]}.
+    var reading = ScanProgram(
+      .rows, columns: [ScanProgram.Column(id: 1, missing: ScanProgram.Value(.opaque, cell: nil))])
+    reading.constants = [.init(.bytes, cell: [0x61]), .init(.integer, cell: [0]), .init(.opaque, cell: [2, 2, 0x37])]
+    reading.instructions = [
+      .init(.member, 0, 1), .init(.step, 0, 1), .init(.element, 4, 2), .init(.text, 6, 6), .init(.literal, 6, 6),
+      .init(.hasKey, 0, 1), .init(.contains, 5, 3), .init(.parseInteger, 7, 7), .init(.parseDecimal, 8, 8),
+      .init(.require, 10, 10), .init(.parseBoolean, 7, 7), .init(.require, 14, 14),
+    ]
+    var documents = ByteWriter()
+    reading.encode(into: &documents)
+    documents.writeSized([1, 1, 1, 11, 2, 5, 0x61, 4, 2, 0x37, 3, 1, 2, 7, 2])
+    return [writer.bytes, documents.bytes] + searches
   } run: { input in
     input.bytes.withBytes { bytes in
       var reader = ByteReader(bytes)

@@ -262,6 +262,26 @@ import Testing
     #expect(hex(writer.bytes) == golden.joined())
   }
 
+  @Test func programsForDocumentsHaveTheirGoldenBytes() throws {
+    let opcodes: [ScanProgram.Opcode] = [
+      .member, .element, .step, .text, .literal, .hasKey, .contains, .parseInteger, .parseDecimal, .parseBoolean,
+    ]
+    #expect(hex(opcodes.map { $0.rawValue }) == "1c1d1e1f202122232425")
+
+    // column -> 'a' @> '{}'
+    var program = ScanProgram(.rows, columns: [.init(id: 3, missing: .init(.opaque, cell: nil))])
+    program.constants = [.init(.bytes, cell: [0x61]), .init(.opaque, cell: [2, 5, 0])]
+    program.instructions = [.init(.member, 0, 1), .init(.contains, 3, 2), .init(.require, 4, 4)]
+    var writer = ByteWriter()
+    program.encode(into: &writer)
+    let golden: [String] = [
+      "00", "0103000000",  // source, column
+      "02", "04010161", "000103020500",  // constants
+      "03", "1c0001", "220302", "0f0404", "00",
+    ]
+    try check(program, writer.bytes, golden) { (reader) throws(DecodeError) in try ScanProgram(from: &reader) }
+  }
+
   @Test func returnedValuesHaveTheirGoldenBytes() throws {
     let reply = CommandResult.returned([.created(seven)], ReturnedValues([[0x37], []]))
     let golden: [String] = ["017c", "01", "01", Golden.seven, "02", "0137", "00"]

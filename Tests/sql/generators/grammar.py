@@ -59,6 +59,7 @@ TEMPLATES = {
         "<timestamp> <comparison> <timestamptz>", "<char> <comparison> <text>", "<varchar> <comparison> <char>", "<text> like <like>",
         "<text> not ilike <like>", "<char> like <like>", "<text> ~ <regex>", "<text> !~* <regex>", "<text> similar to '(a|b)%'",
         "starts_with(<text>, <text>)", "<jsonb> @> <jsonb>", "<jsonb> <@ <jsonb>", "<jsonb> ? <key>", "<jsonb> ?| <texts>",
+        "(<jsonb> -> <key> ->> <key>) = <text>", "(<jsonb> #>> '{a,a,1}')::numeric <comparison> <numeric>",
         "<jsonb> ?& <texts>", "<ints> @> <ints>", "<ints> && <ints>", "<texts> <@ <texts>", "<int4> <comparison> any(<ints>)",
         "<int4> <comparison> all(<ints>)", "<text> = any(<texts>)", "(<int4>, <text>) <comparison> (<int4>, <text>)", "isfinite(<date>)",
         "<int4>::boolean", "<number> between <number> and <number>", "<number> not in (<number>, <number>)"],

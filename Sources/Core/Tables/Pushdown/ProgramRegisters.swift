@@ -14,6 +14,8 @@ final class ProgramRegisters {
     case values
     /// `values` has the words of strings that lie in the cells' arena.
     case strings(VectorType)
+    /// Likewise, and the strings are parts of documents. Only `DocumentKernels` and tests for null can use them.
+    case parts
   }
 
   private struct Register {
@@ -59,7 +61,9 @@ final class ProgramRegisters {
     // Only aggregates use the instructions after the last condition.
     let lastCondition = program.instructions.lastIndex { $0.opcode.selectsRows } ?? -1
     instructions = program.grouping == nil ? program.instructions[..<(lastCondition + 1)] : program.instructions[...]
-    patterns = instructions.map { program.pattern(of: $0)?.withBytes { LikeKernel(pattern: $0) } }
+    patterns = instructions.map {
+      $0.opcode == .like ? program.pattern(of: $0)?.cell?.withBytes { LikeKernel(pattern: $0) } : nil
+    }
     registers = (0..<program.registerCount).map { Register(source: $0) }
     findUses()
     for constant in program.constants {
@@ -123,6 +127,7 @@ final class ProgramRegisters {
   /// Returns a register's values for `rows`, or nil if a cell is not a value that the kernels support.
   func values(of register: Int) -> ColumnView? {
     let source = registers[register].source
+    if case .parts = registers[source].content { return nil }
     guard source < firstInstruction else { return vector(source).view }
     guard source >= firstConstant else {
       return values(source, from: cells[source], rows, as: program.columns[source].missing.encoding)
@@ -137,6 +142,7 @@ final class ProgramRegisters {
   /// Returns a view that has the nulls of a register, whatever its other values are. `buffer` may hold it.
   func nulls(of register: Int, buffer: ColumnVector) -> ColumnView? {
     let source = registers[register].source
+    if case .parts = registers[source].content { return vector(source).view }
     guard source < firstConstant, case .unknown = registers[source].content else { return values(of: register) }
     buffer.begin(.integer)
     cells[source].appendPresence(rows, to: buffer)
@@ -148,6 +154,19 @@ final class ProgramRegisters {
     guard program.columns[column].missing.encoding != .integer else { return values(of: column) }
     buffer.begin(.integer)
     return cells[column].appendWords(rows, to: buffer) ? cells[column].strings(in: buffer, as: .bytes) : nil
+  }
+
+  /// Returns a register's parts of documents for `rows`, or nil if it has other values or a cell is not in the binary form.
+  private func parts(of register: Int) -> ColumnView? {
+    if register < firstConstant, case .unknown = registers[register].content {
+      guard program.columns[register].missing.encoding == .opaque,
+        DocumentKernels.load(cells[register], rows, into: vector(register))
+      else { return nil }
+      registers[register].content = .parts
+    }
+    guard case .parts = registers[register].content else { return nil }
+    // All columns have the same arena.
+    return cells[0].strings(in: vector(register), as: .bytes)
   }
 
   private func vector(_ register: Int) -> ColumnVector {
@@ -195,6 +214,7 @@ final class ProgramRegisters {
       return true
     }
     guard instruction.opcode.metric == nil else { return measure(number) }
+    guard !instruction.opcode.readsPart else { return readPart(number) }
     guard instruction.opcode != .hasBoundWithin else {
       result(target).begin(.boolean)
       return codeFilter?.apply(to: cells[0], rows, into: vector(target)) ?? false
@@ -219,9 +239,31 @@ final class ProgramRegisters {
       guard let pattern = patterns[number], left.type.hasBytes, Self.areShort(left) else { return false }
       pattern.apply(left, isNegated: false, into: result(target))
       return true
+    case .parseInteger, .parseDecimal, .parseBoolean:
+      return DocumentKernels.parse(instruction.opcode, left, into: result(target))
     default:
       guard let right = values(of: instruction.right) else { return false }
       return Self.apply(instruction.opcode, left, right, into: result(target))
+    }
+  }
+
+  private func readPart(_ number: Int) -> Bool {
+    let instruction = instructions[number]
+    let target = firstInstruction + number
+    guard let parts = parts(of: instruction.left) else { return false }
+    switch instruction.opcode {
+    case .text, .literal:
+      return DocumentKernels.text(of: parts, isLiteral: instruction.opcode == .literal, into: result(target))
+    case .contains:
+      guard let pattern = program.pattern(of: instruction) else { return false }
+      return DocumentKernels.contain(parts, pattern.cell, into: result(target))
+    case .hasKey:
+      guard let keys = values(of: instruction.right) else { return false }
+      return DocumentKernels.hasKey(parts, keys, into: result(target))
+    default:
+      guard let steps = values(of: instruction.right) else { return false }
+      registers[target].content = .parts
+      return DocumentKernels.navigate(instruction.opcode, parts, steps, into: vector(target))
     }
   }
 
@@ -271,7 +313,8 @@ final class ProgramRegisters {
     case .and: LogicKernels.and(a, b, into: result)
     case .or: LogicKernels.or(a, b, into: result)
     case .isNull, .not, .checkInt16, .checkInt32, .require, .like, .keepLeast, .keepGreatest, .euclidean,
-      .negativeInnerProduct, .cosine, .taxicab, .hamming, .jaccard, .innerProduct, .squaredEuclidean, .hasBoundWithin:
+      .negativeInnerProduct, .cosine, .taxicab, .hamming, .jaccard, .innerProduct, .squaredEuclidean, .hasBoundWithin,
+      .member, .element, .step, .text, .literal, .hasKey, .contains, .parseInteger, .parseDecimal, .parseBoolean:
       preconditionFailure("the operation has two operands")
     }
     return true
@@ -323,6 +366,16 @@ final class ProgramRegisters {
       if !hasSurvivors { LogicKernels.select(Rows(count: previousCount), where: truths, into: survivors) }
       hasSurvivors = true
       vector(register).keep(survivors.rows)
+    }
+  }
+}
+
+extension ScanProgram.Opcode {
+  /// Whether the left operand is a part of a document.
+  fileprivate var readsPart: Bool {
+    switch self {
+    case .member, .element, .step, .text, .literal, .hasKey, .contains: true
+    default: false
     }
   }
 }

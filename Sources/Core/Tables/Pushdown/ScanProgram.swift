@@ -25,7 +25,7 @@ package struct ScanProgram: Equatable, Sendable {
 
   /// How a stored value, or *cell*, is interpreted (Docs/Internals/Formats-sql.md).
   package enum Encoding: UInt8, Sendable {
-    /// Only whether the value is null is known.
+    /// Only whether the value is null is known, unless an instruction reads it as an embedding or a document.
     case opaque
     /// Also booleans, dates and times.
     case integer
@@ -83,6 +83,17 @@ package struct ScanProgram: Equatable, Sendable {
     case euclidean, negativeInnerProduct, cosine, taxicab, hamming, jaccard, innerProduct, squaredEuclidean
     /// Whether an entry of an approximate index passes the constant `CodeFilter`.
     case hasBoundWithin
+
+    // The others need cluster version 4. A *part* is an opaque column of `jsonb`, or the result of one of the next three.
+
+    /// The part of a part that a key, an integer, or one text of a path selects: SQL's `->` and `#>`.
+    case member, element, step
+    /// The text of a part that is a scalar, as `->>` returns it. `literal` has a result only for a number or a boolean.
+    case text, literal
+    /// SQL's `?`, and `@>`. The right operand of `contains` is an opaque constant in the binary form.
+    case hasKey, contains
+    /// The value that a text stands for.
+    case parseInteger, parseDecimal, parseBoolean
 
     package init(_ metric: Metric) {
       guard let opcode = Opcode(rawValue: Opcode.euclidean.rawValue + metric.rawValue) else {
@@ -194,10 +205,13 @@ package struct ScanProgram: Equatable, Sendable {
     return program
   }
 
-  /// Returns the pattern of a `like`. Returns nil for any other instruction, and if the pattern is null or not a constant.
-  func pattern(of instruction: Instruction) -> [UInt8]? {
+  /// Returns the pattern of a `like` or a `contains`. Returns nil for any other instruction, and if the pattern is not a constant.
+  func pattern(of instruction: Instruction) -> Value? {
     let position = instruction.right - columns.count
-    return instruction.opcode == .like && constants.indices.contains(position) ? constants[position].cell : nil
+    guard instruction.opcode == .like || instruction.opcode == .contains, constants.indices.contains(position),
+      constants[position].encoding != .query
+    else { return nil }
+    return constants[position]
   }
 
   /// Returns the constant of a distance. Returns nil for any other instruction, and unless the operands are a column and a `query`.
@@ -218,7 +232,7 @@ package struct ScanProgram: Equatable, Sendable {
   package var queryBytesPerRow: Int { instructions.reduce(0) { $0 + (query(of: $1)?.cell?.count ?? 0) } }
 
   /// How often the program looks at a stored byte, at worst. A pattern can be tried at every offset.
-  package var passesPerByte: Int { instructions.reduce(8) { $0 + 1 + (pattern(of: $1)?.count ?? 0) } }
+  package var passesPerByte: Int { instructions.reduce(8) { $0 + 1 + (pattern(of: $1)?.cell?.count ?? 0) } }
 
   /// The rows and the stored bytes that one request may examine. Longer programs get fewer.
   var rowsPerRequest: Int {

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// The parts of SQL's row format that shards understand. Docs/Internals/Formats-sql.md has the layout.
@@ -10,6 +11,13 @@ package enum StoredCell {
   package static let smallDecimalTag: UInt8 = 0xFF
   /// Begins a decimal of the row API that has more digits. The scale and 16 bytes follow. Such a cell is never stored.
   package static let wideDecimalTag: UInt8 = 0xFE
+  /// Begins a `jsonb` value in its binary form.
+  @inlinable package static var binaryDocumentTag: UInt8 { 2 }
+
+  /// Returns the bytes for a `DocumentPart`, or nil unless the cell of a `jsonb` value has the binary form.
+  @inlinable @inline(__always) package static func document(_ cell: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+    cell.first == binaryDocumentTag ? cell.rest(1) : nil
+  }
 
   /// Decodes one to eight little-endian bytes with a sign. Returns nil for any other length.
   @inlinable @inline(__always) package static func integer(_ cell: UnsafeRawBufferPointer) -> Int64? {

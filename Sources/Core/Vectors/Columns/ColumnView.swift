@@ -57,8 +57,12 @@
   }
 
   @inlinable @inline(__always) package func bytes(at row: Int) -> UnsafeRawBufferPointer {
-    let word = word(at: row)
-    return UnsafeRawBufferPointer(start: arena + ByteSpan.offset(word), count: ByteSpan.length(word))
+    bytes(ofWord: word(at: row))
+  }
+
+  /// The word must be that of one of the rows.
+  @inlinable @inline(__always) package func bytes(ofWord word: Int64) -> UnsafeRawBufferPointer {
+    UnsafeRawBufferPointer(start: arena + ByteSpan.offset(word), count: ByteSpan.length(word))
   }
 
   /// Like `bytes`, but without the trailing spaces of a padded string.

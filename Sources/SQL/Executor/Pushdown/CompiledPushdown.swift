@@ -32,7 +32,7 @@ final class CompiledPushdown {
     do {
       let value = try expression.value()
       guard !value.isNull else { return true }
-      try RowCodec.append(value, as: type, to: &cell)
+      try RowCodec.append(value, as: type, documents: .binary, to: &cell)
     } catch let error as SQLError
       where error.cause == nil && error.state != .queryCanceled && error.severity == .error && !error.requiresRollback
     {

@@ -32,8 +32,10 @@ package struct LeafScanPlanner {
       scan.isIndexOnly = whole.isIndexOnly && !covered.isEmpty && scan.positions.allSatisfy { covered.contains($0) }
     }
     if scan.allowsPushdown {
-      let aggregating = whole.pushdown?.aggregation.flatMap { scan.pushdown(aggregatingLike: $0) }
-      scan.pushdown = aggregating ?? scan.pushdown(filteringBy: conditions)
+      let aggregating = whole.pushdown?.aggregation.flatMap {
+        scan.pushdown(aggregatingLike: $0, at: context.clusterVersion)
+      }
+      scan.pushdown = aggregating ?? scan.pushdown(filteringBy: conditions, at: context.clusterVersion)
     }
     return scan
   }

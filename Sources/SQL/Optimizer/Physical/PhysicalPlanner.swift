@@ -24,7 +24,8 @@ final class PhysicalPlanner: InputPlanner {
   func finish(_ logical: Plan, _ goal: PlanGoal = PlanGoal(), callerColumns: [ColumnID] = []) throws -> Plan {
     self.callerColumns = callerColumns
     let chosen = numbered(try plan(logical, [], goal))
-    let pushdown = PushdownPlanner(estimator: estimator, reference: columns.reference) { [columns] in
+    let version = environment.context.clusterVersion
+    let pushdown = PushdownPlanner(estimator: estimator, version: version, reference: columns.reference) { [columns] in
       columns.add(like: Expression(.null, type: $0))
     }
     return pushdown.annotated(chosen)

@@ -14,6 +14,8 @@ struct ProgramCompiler {
 
   private let scan: Scan
   private let columns: [ColumnID]
+  /// Whether all nodes can read `jsonb`, and the scan can find it in the binary form. Index entries have the text.
+  private let readsDocuments: Bool
   /// The expressions that do not depend on the row. They are evaluated when the scan starts.
   private(set) var constants: [Expression] = []
   private var instructions: [(opcode: ScanProgram.Opcode, left: Operand, right: Operand)] = []
@@ -22,8 +24,9 @@ struct ProgramCompiler {
     "+": .add, "-": .subtract, "*": .multiply, "/": .divide, "%": .remainder,
   ]
 
-  init(_ scan: Scan) {
+  init(_ scan: Scan, at version: ClusterVersion) {
     self.scan = scan
+    readsDocuments = version >= .fourth && scan.access.index?.storage == nil && scan.table.typedStorage == nil
     columns = scan.outputColumns
   }
 
@@ -51,9 +54,9 @@ struct ProgramCompiler {
     let source: ScanProgram.Source =
       scan.access.index?.storage != nil ? .indexEntries : scan.table.typedStorage != nil ? .typedRows : .rows
     var program = ScanProgram(source, columns: stored)
-    // Only a distance takes a constant whose type is otherwise opaque.
+    // Apart from `@>`, only a distance takes a constant whose type is opaque.
     program.constants = constants.map {
-      ScanProgram.Value($0.type.scanEncoding == .opaque ? .query : $0.type.scanEncoding, cell: nil)
+      ScanProgram.Value($0.type.scanEncoding == .opaque && $0.type != .jsonb ? .query : $0.type.scanEncoding, cell: nil)
     }
     program.instructions = instructions.map {
       ScanProgram.Instruction($0.opcode, number(of: $0.left), number(of: $0.right))
@@ -83,9 +86,8 @@ struct ProgramCompiler {
       return nil
     }
     if let position = expression.column.flatMap(columns.firstIndex) { return .column(position) }
-    guard expression.contains(where: { $0.column.map(columns.contains) ?? false }) else {
-      return expression.type.scanEncoding == .opaque ? nil : constant(expression)
-    }
+    guard dependsOnRow(expression) else { return expression.type.scanEncoding == .opaque ? nil : constant(expression) }
+    if let access = DocumentAccess(expression) { return readsDocuments ? read(access) : nil }
     let arguments = expression.arguments
     switch expression.operation {
     case .and, .or: return combine(arguments, with: expression.operation == .and ? .and : .or)
@@ -95,6 +97,7 @@ struct ProgramCompiler {
       return isNegated ? emit(.not, test) : test
     case .cast where expression.type == .numeric && expression.modifier < 0 && arguments[0].type.isWholeNumber:
       return compile(arguments[0])
+    case .cast where expression.modifier < 0: return parse(arguments[0], as: expression.type)
     case .call(let function) where arguments.count == 2 && (function.name == "~~" || function.name == "!~~"):
       guard let test = like(arguments[0], pattern: arguments[1]) else { return nil }
       return function.name == "~~" ? test : emit(.not, test)
@@ -108,6 +111,10 @@ struct ProgramCompiler {
       return combine(tests, with: isAll ? .and : .or)
     default: return nil
     }
+  }
+
+  private func dependsOnRow(_ expression: Expression) -> Bool {
+    expression.contains { $0.column.map(columns.contains) ?? false }
   }
 
   private mutating func constant(_ expression: Expression) -> Operand {
@@ -127,7 +134,7 @@ struct ProgramCompiler {
 
   private mutating func like(_ text: Expression, pattern: Expression) -> Operand? {
     guard [.text, .varchar, .bpchar].contains(text.type), pattern.type == .text || pattern.type == .varchar,
-      let left = compile(text), case .column = left, let right = compile(pattern), case .constant = right
+      dependsOnRow(text), let left = compile(text), let right = compile(pattern), case .constant = right
     else { return nil }
     return emit(.like, left, right)
   }
@@ -137,6 +144,42 @@ struct ProgramCompiler {
       let position = columns.firstIndex(of: distance.column)
     else { return nil }
     return emit(ScanProgram.Opcode(distance.metric), .column(position), constant(distance.query))
+  }
+
+  private mutating func read(_ access: DocumentAccess) -> Operand? {
+    // The catalog has a column's missing value as text, so the older rows would all be declined one by one.
+    guard let position = access.document.column.flatMap(columns.firstIndex),
+      scan.table.columns[scan.positions[position]].missingValue == nil
+    else { return nil }
+    var part = Operand.column(position)
+    for (step, operand) in access.steps {
+      guard let keys = step == .path ? operand.listElements : [operand] else { return nil }
+      for key in keys {
+        guard instructions.count <= ScanProgram.listMax, let right = compile(key) else { return nil }
+        part = emit(step == .member ? .member : step == .element ? .element : .step, part, right)
+      }
+    }
+    switch access.result {
+    case .part: return part
+    case .text: return emit(.text, part)
+    case .hasKey(let key): return compile(key).map { emit(.hasKey, part, $0) }
+    case .contains(let pattern): return dependsOnRow(pattern) ? nil : emit(.contains, part, constant(pattern))
+    }
+  }
+
+  /// Compiles the cast of a part of a document, or of its text.
+  private mutating func parse(_ extracted: Expression, as type: SQLType) -> Operand? {
+    guard type.isWholeNumber || type == .numeric || type == .bool, extracted.type == .text || extracted.type == .jsonb,
+      DocumentAccess(extracted.withoutCasts) != nil, let operand = compile(extracted)
+    else { return nil }
+    let text = extracted.type == .text ? operand : emit(.literal, operand)
+    return checked(
+      emit(type == .bool ? .parseBoolean : type == .numeric ? .parseDecimal : .parseInteger, text), as: type)
+  }
+
+  /// Checks the range of the integer types that are narrower than a word.
+  private mutating func checked(_ value: Operand, as type: SQLType) -> Operand {
+    type == .int2 ? emit(.checkInt16, value) : type == .int4 ? emit(.checkInt32, value) : value
   }
 
   private mutating func call(_ function: Function, _ first: Expression, _ second: Expression) -> Operand? {
@@ -156,8 +199,7 @@ struct ProgramCompiler {
       guard let opcode = Self.arithmetic[function.name], function.parameters == [type, type],
         type.isWholeNumber || type == .numeric && opcode != .divide && opcode != .remainder
       else { return nil }
-      let result = emit(opcode, left, right)
-      return type == .int2 ? emit(.checkInt16, result) : type == .int4 ? emit(.checkInt32, result) : result
+      return checked(emit(opcode, left, right), as: type)
     }
   }
 }

@@ -6,6 +6,7 @@ import FSTables
 /// Adds a `Pushdown` to each scan of an optimized plan that can have one.
 struct PushdownPlanner {
   let estimator: Estimator
+  let version: ClusterVersion
   /// Returns a reference to a column of the statement, or to a new one of this type.
   let reference: (ColumnID) -> Expression
   let newColumn: (SQLType) -> Expression
@@ -14,7 +15,7 @@ struct PushdownPlanner {
     var plan = original
     switch plan.operation {
     case .scan(var scan) where scan.allowsPushdown:
-      scan.pushdown = scan.pushdown(filteringBy: conditions)
+      scan.pushdown = scan.pushdown(filteringBy: conditions, at: version)
       plan.operation = .scan(scan)
     case .filter(let own): plan.inputs[0] = annotated(plan.inputs[0], conditions: own)
     case .aggregate(let keys, let calls) where plan.presortedKeys == 0:
@@ -58,7 +59,8 @@ struct PushdownPlanner {
     let keyValues = Array(values[..<keys.count])
     let arguments = Array(values[keys.count...])
     guard
-      let program = GroupingProgram(scan, keys: keyValues, arguments: arguments, kinds: kinds, conditions: conditions)
+      let program = GroupingProgram(
+        scan, keys: keyValues, arguments: arguments, kinds: kinds, conditions: conditions, at: version)
     else { return nil }
     let columns = scan.outputColumns
     let groups = program.grouping.keys.reduce(1.0) { $0 * (estimator.distinctValues(of: reference(columns[$1])) ?? 1) }
@@ -99,9 +101,9 @@ private struct GroupingProgram {
   /// Returns nil if the shards cannot compute one of the arguments.
   init?(
     _ scan: Scan, keys: [Expression], arguments: [Expression], kinds: [ScanProgram.Aggregate.Kind],
-    conditions: [Expression]
+    conditions: [Expression], at version: ClusterVersion
   ) {
-    var compiler = ProgramCompiler(scan)
+    var compiler = ProgramCompiler(scan, at: version)
     let needed = scan.access.removingImplied(from: conditions)
     let pushed = needed.filter { compiler.require($0) }
     let registers = arguments.compactMap { compiler.value(of: $0) }
@@ -127,10 +129,10 @@ private struct GroupingProgram {
 
 extension Scan {
   /// Lets the shards of a partition compute the partial aggregates of its table. Returns nil if they cannot.
-  func pushdown(aggregatingLike whole: PartialAggregation) -> Pushdown? {
+  func pushdown(aggregatingLike whole: PartialAggregation, at version: ClusterVersion) -> Pushdown? {
     let program = GroupingProgram(
       self, keys: whole.keys.map { $0.value }, arguments: whole.partials.map { $0.argument },
-      kinds: whole.grouping.aggregates.map { $0.kind }, conditions: whole.conditions)
+      kinds: whole.grouping.aggregates.map { $0.kind }, conditions: whole.conditions, at: version)
     return program?.pushdown(keys: whole.keys, partials: whole.partials, rows: whole.rows)
   }
 
@@ -151,8 +153,8 @@ extension Scan {
   }
 
   /// Lets the shards apply as many of the conditions as they can.
-  func pushdown(filteringBy conditions: [Expression]) -> Pushdown {
-    var compiler = ProgramCompiler(self)
+  func pushdown(filteringBy conditions: [Expression], at version: ClusterVersion) -> Pushdown {
+    var compiler = ProgramCompiler(self, at: version)
     let pushed = access.removingImplied(from: conditions).filter { compiler.require($0) }
     return compiler.pushdown(conditions: pushed)
   }

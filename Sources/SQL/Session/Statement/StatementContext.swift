@@ -153,6 +153,8 @@ extension StatementContext: PlanningContext {
   package func name(of oid: OID, as type: SQLType, using names: NameResolver) throws -> String? {
     try node.engine.builtIns.name(of: oid, as: type, using: names, session)
   }
+  package var clusterVersion: ClusterVersion { node.directory.clusterVersion }
+
   package func require(_ version: ClusterVersion, for feature: String) throws {
     try node.require(version, for: feature)
   }

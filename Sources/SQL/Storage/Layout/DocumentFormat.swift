@@ -7,7 +7,7 @@ import FSSQLTypes
 package enum DocumentFormat: UInt8, Sendable {
   /// The value's text, which every release can read.
   case text = 1
-  /// The encoding of `JSONBView`.
+  /// The encoding of `DocumentPart`. Shards know it as `StoredCell.binaryDocumentTag`.
   case binary = 2
 
   /// A larger value is stored as text. A text is at most six times as long as the encoding, so the limit on the size of a value

@@ -69,7 +69,7 @@ execute by_member('key', 'x')
 > 1
 explain (costs off, rules) execute by_member('other', 'x')
 > Seq Scan on t
->   Filter: ((data ->> 'other'::text) = 'x'::text)
+>   Shard Filter: ((data ->> 'other'::text) = 'x'::text)
 > Rules: 
 > EXPLAIN
 execute by_member('other', 'x')
