@@ -29,6 +29,9 @@ class JSONForms:
 
     def json_documents(self):
         """Returns an item of FROM with several documents, so that a batch has items, empty results and errors."""
+        if self.random.random() < 0.15:
+            # Stored documents are read in place. The next comment says why there is no null.
+            return "(select c_jsonb, id from t1 where c_jsonb is not null) d (doc, n)"
         texts = [f"'{json.dumps(self.json_tree(self.random.randint(0, 3)))}'" for _ in range(self.pick([1, 4, 20]))]
         # Null comes first, because PostgreSQL 17.10 applies ON ERROR to a null document if the previous one had an error.
         return f"unnest(array[null, {', '.join(texts)}]::{self.pick(['jsonb', 'jsonb', 'json', 'text'])}[]) with ordinality d (doc, n)"

@@ -28,6 +28,9 @@ final class ColumnDemand {
   /// The columns that the node's inputs must return: those that it passes on, and those that it uses itself.
   private(set) lazy var ofInputs: ColumnSet? = computeDemandOfInputs()
 
+  /// Those of `ofInputs` that are needed as values. The others are documents that are only read in place (`DocumentNode`).
+  private(set) lazy var asValues: ColumnSet? = computeDemandOfValues()
+
   /// Returns the node's scan without the columns that only a sort needed, if the order of an index has replaced that sort. The scan
   /// then returns what the sort would have returned. Partitions are merged by these columns, and so keep them.
   @inline(never) func withoutOrderColumns(_ planned: Scan) -> Scan {
@@ -62,5 +65,22 @@ final class ColumnDemand {
       if case .join(let join) = plan.operation, join.isLateral { needed.formUnion(plan.inputs[1].freeColumns) }
       return needed
     }
+  }
+
+  /// Only the listed nodes are known to leave a column to their compiled expressions, and otherwise just to copy it.
+  private func computeDemandOfValues() -> ColumnSet? {
+    guard case .consumer(let consumer, let plan) = source else { return ofInputs }
+    let passedOn: ColumnSet?
+    switch plan.operation {
+    case .aggregate: passedOn = []
+    case .scan, .filter, .barrier, .project, .sort, .limit: passedOn = consumer.asValues
+    case .join(let join) where !join.isLateral: passedOn = consumer.asValues
+    default: return ofInputs
+    }
+    guard var needed = passedOn else { return nil }
+    needed.formUnion(plan.usedColumns)
+    if case .scan(let scan) = plan.operation { needed.formUnion(scan.pruning?.order.map { $0.column } ?? []) }
+    for expression in plan.expressions { expression.addColumnsNeededAsValues(to: &needed) }
+    return needed
   }
 }

@@ -128,11 +128,14 @@ final class PlanCompiler {
       if planned.returnsVersion { return try versioned(planned) }
       let scan = demand.withoutOrderColumns(planned)
       let topN = topScans.removeValue(forKey: scan.keyColumn)
+      let unread = scan.unreadDocuments(besides: demand.asValues)
       if let tree = scan.partitions {
-        return try PartitionScanOperator(scan, tree, .rows(topN, isReadToEnd: readsToEnd), within: fanOut, self)
+        return try PartitionScanOperator(
+          scan, tree, .rows(topN, isReadToEnd: readsToEnd, unreadDocuments: unread), within: fanOut, self)
       }
       if scan.access.isOnePrimaryKey { pointScans.insert(scan.keyColumn) }
-      let result = try TableScanOperator(scan, isReadToEnd: readsToEnd, expressions(for: VectorSet([])))
+      let result = try TableScanOperator(
+        scan, isReadToEnd: readsToEnd, unreadDocuments: unread, expressions(for: VectorSet([])))
       try result.join(fanOut, topN: topN, as: scan)
       return result
     case .catalogScan(let scan): return try CatalogScanOperator(scan, expressions(for: VectorSet([])))

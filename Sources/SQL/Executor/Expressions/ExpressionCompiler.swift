@@ -90,12 +90,14 @@ final class ExpressionCompiler {
   }
 
   @inline(never) private func node(for expression: Expression, slot: Int) throws -> ExpressionNode {
+    if let access = DocumentAccess(expression) {
+      return DocumentNode(access, try operands([access.document] + access.operands, above: slot), context)
+    }
     let arguments = expression.arguments
     let operands = try operands(arguments, above: slot)
     switch expression.operation {
     case .call(let function):
       if let comparison = function.comparison { return ComparisonNode(comparison, operands, context) }
-      if JSONFieldNode.computes(function) { return JSONFieldNode(operands, context) }
       if case .query(let query, let input)? = function.construct {
         let site = CallSite(function, arguments: arguments, result: expression.type)
         return JSONQueryNode(query, input, site, operands, context)

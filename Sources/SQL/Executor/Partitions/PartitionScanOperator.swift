@@ -13,7 +13,7 @@ import FSSQLTypes
 final class PartitionScanOperator: Operator, PartialRowSource {
   /// What the leaves return.
   enum Product {
-    case rows(ShardTopN?, isReadToEnd: Bool)
+    case rows(ShardTopN?, isReadToEnd: Bool, unreadDocuments: [ColumnID])
     /// The rows of a `PartialRowsOperator`.
     case partialRows(PartialAggregation)
   }
@@ -221,9 +221,10 @@ final class PartitionScanOperator: Operator, PartialRowSource {
         let partial = plan.pushdown?.aggregation ?? whole
         let rows = try PartialRowsOperator(partial, of: plan, isPartition: true, fanOut: fanOut, plans)
         return Leaf(plan, rows, vectors: rows.output.vectors)
-      case .rows(let topN, let isReadToEnd):
+      case .rows(let topN, let isReadToEnd, let unread):
         let rows = try TableScanOperator(
-          plan, isPartition: true, isReadToEnd: isReadToEnd, plans.expressions(for: VectorSet([])))
+          plan, isPartition: true, isReadToEnd: isReadToEnd, unreadDocuments: unread,
+          plans.expressions(for: VectorSet([])))
         try rows.join(fanOut, topN: topN, as: plan, isPartition: true)
         return Leaf(plan, rows, vectors: columns.map { rows.output.vector(of: $0) })
       }

@@ -52,8 +52,9 @@ final class PartialRowsOperator: Operator, PartialRowSource {
     keys = Array(output.vectors.prefix(keyValues.count))
     states = Array(output.vectors.dropFirst(keyValues.count))
 
+    let unread = plan.unreadDocuments(besides: partial.columnsNeededAsValues)
     scan = try TableScanOperator(
-      plan, isPartition: isPartition, isReadToEnd: true, plans.expressions(for: VectorSet([])))
+      plan, isPartition: isPartition, isReadToEnd: true, unreadDocuments: unread, plans.expressions(for: VectorSet([])))
     try scan.join(fanOut, topN: nil, as: plan, isPartition: isPartition)
     let rows = plans.expressions(for: scan.output)
     rowConditions = try Conjunction(partial.conditions, rows)
@@ -169,5 +170,14 @@ final class PartialRowsOperator: Operator, PartialRowSource {
       return .numeric(Numeric(coefficient, scale: Int(scale)))
     }
     return kind == .sum ? .int(integer) : try withUnsafeBytes(of: integer.littleEndian) { try RowCodec.value($0, type) }
+  }
+}
+
+extension PartialAggregation {
+  fileprivate var columnsNeededAsValues: ColumnSet {
+    var columns: ColumnSet = []
+    let expressions: [Expression] = conditions + keys.map { $0.value } + partials.map { $0.argument }
+    for expression in expressions { expression.addColumnsNeededAsValues(to: &columns) }
+    return columns
   }
 }

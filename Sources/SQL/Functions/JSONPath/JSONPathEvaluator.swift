@@ -314,7 +314,7 @@ struct JSONPathEvaluator: JSONPathResults {
 
   private func compare(_ a: Item, _ relation: JSONPath.Relation, _ b: Item) throws -> Bool? {
     guard a.dateTime != nil || b.dateTime != nil, a.json.kind != .null, b.json.kind != .null else {
-      return a.withView { first in b.withView { relation.holds(first, $0) } }
+      return try a.withView { first in try b.withView { try relation.holds(first.part, $0.part) } }
     }
     let order = try b.dateTime.flatMap { try a.dateTime?.compare($0, usesZone: usesZone, context) }
     return order.map(relation.holds(for:))

@@ -61,7 +61,7 @@ private struct Query {
   private func forEachResult(_ visit: (JSONBView) throws -> Void) throws {
     do {
       let walked: Void? = try document.withView {
-        try path.walk($0, variables, context) { try $0.forEachResult(visit) }
+        try path.walk($0.part, variables, context) { try $0.forEachResult(visit) }
       }
       if walked == nil { try evaluator().forEachResult { try $0.withView(visit) } }
     } catch let failure as JSONPathFailure { try report(failure) }
@@ -94,7 +94,7 @@ private struct Query {
 
   func exists() throws -> Datum {
     do {
-      let walked = try document.withView { try path.walk($0, variables, context) { try $0.hasResult() } }
+      let walked = try document.withView { try path.walk($0.part, variables, context) { try $0.hasResult() } }
       return .bool(try walked ?? evaluator().hasResult())
     } catch let failure as JSONPathFailure { try report(failure) }
     return .null

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSSQLTypes
 
 /// A path that only selects parts of a document, in a form without references, for `JSONPathWalker`.
@@ -71,15 +72,16 @@ final class JSONPathProgram: Sendable {
 
   /// `variables` is an object with all `variableNames`, or any value if there are none.
   @inline(__always) func walk<Result>(
-    _ document: JSONBView, variables: JSONBView, _ context: any FunctionContext,
+    _ document: DocumentPart, variables: DocumentPart, _ context: any FunctionContext,
     _ body: (JSONPathWalker) throws -> Result
-  ) rethrows -> Result {
+  ) throws -> Result {
     try steps.withUnsafeBufferPointer { steps in
       try tests.withUnsafeBufferPointer { tests in
         try constants.withView { constants in
           try body(
             JSONPathWalker(
-              steps: steps, tests: tests, constants: constants, firstStep: firstStep, isLax: isLax, document: document,
+              steps: steps, tests: tests, constants: constants.part.children(), firstStep: firstStep, isLax: isLax,
+              document: document,
               variables: variables, context: context))
         }
       }

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSSQLTypes
 
 /// A parsed `jsonpath` that is applied to many documents.
@@ -23,27 +24,33 @@ package final class PreparedPath: Equatable, Sendable {
   package static func == (a: PreparedPath, b: PreparedPath) -> Bool { a.text == b.text }
 
   /// Returns the only item of a path of keys, if each key is found in an object. Otherwise it declines with nil, and `walk` decides.
-  @inline(__always) func member(of document: JSONBView) -> JSONBView? {
+  @inline(__always) func member(of document: DocumentPart) throws -> JSONBView? {
     guard let keys else { return nil }
     var item = document
     for key in keys {
-      guard let next = item[key: key] else { return nil }
+      guard let next = try key.withUnsafeBytes({ try item.member($0) }) else { return nil }
       item = next
     }
-    return item
+    return try JSONBView(item)
+  }
+
+  /// Converts the variables to the form in which a walker needs them, if it can use them, so that `walk` does not for each document.
+  func prepare(_ variables: JSONPathVariables, _ context: any FunctionContext) -> JSONPathVariables {
+    guard let names = program?.variableNames, !names.isEmpty else { return variables }
+    return variables.object(with: names, context).map { .members(of: $0) } ?? variables
   }
 
   /// Calls `body` with a walker of the document. Returns nil if the path or its variables need the evaluator.
   @inline(__always) func walk<Result>(
-    _ document: JSONBView, _ variables: JSONPathVariables, _ context: any FunctionContext,
+    _ document: DocumentPart, _ variables: JSONPathVariables, _ context: any FunctionContext,
     _ body: (JSONPathWalker) throws -> Result
-  ) rethrows -> Result? {
+  ) throws -> Result? {
     guard let program else { return nil }
     guard !program.variableNames.isEmpty else {
       return try program.walk(document, variables: document, context, body)
     }
     return try variables.object(with: program.variableNames, context)?.withView {
-      try program.walk(document, variables: $0, context, body)
+      try program.walk(document, variables: $0.part, context, body)
     }
   }
 
@@ -55,6 +62,12 @@ package final class PreparedPath: Equatable, Sendable {
     return JSONPathEvaluator(
       path: parsed, document: document, variables: variables, usesZone: usesZone, context: context)
   }
+}
+
+/// A path with the values of its variables.
+package struct BoundPath {
+  let path: PreparedPath
+  let variables: JSONPathVariables
 }
 
 /// The items that a path finds in one document.

@@ -174,6 +174,11 @@ package struct JSONInput: Equatable, Sendable {
     try timeUse(of: path, variableTypes: variableTypes).usesZone
   }
 
+  /// Combines the path of a query function with the variables that follow it in a call.
+  package func bind(_ path: PreparedPath, toVariablesOf call: Call) throws -> BoundPath {
+    BoundPath(path: path, variables: path.prepare(try variables(of: call, from: 2), call.context))
+  }
+
   /// Returns the variables, which are the arguments from `start` on.
   func variables(of call: Call, from start: Int) throws -> JSONPathVariables {
     guard !names.isEmpty else { return .members(of: .emptyObject) }

@@ -43,24 +43,29 @@ package struct JSONQuery: Equatable, Sendable {
     guard let document = try JSONInput.document(call[0], of: call.types[0], call.context), let path else {
       return try handlingErrors(call.context, defaults) { try fit(.null, call.context) }
     }
-    return try value(
-      in: JSONBSlice(document), path: path, input.variables(of: call, from: 2), call.context, defaults: defaults)
+    return try value(in: JSONBSlice(document), input.bind(path, toVariablesOf: call), call.context, defaults: defaults)
   }
 
-  func value(
-    in document: JSONBSlice, path: PreparedPath, _ variables: JSONPathVariables,
-    _ context: any FunctionContext,
-    defaults: Defaults
+  func value(in document: JSONBSlice, _ path: BoundPath, _ context: any FunctionContext, defaults: Defaults) throws
+    -> Datum
+  {
+    try document.withView { try value(in: $0.part, path, context, defaults: defaults) { document } }
+  }
+
+  /// Validates only the items that it uses, and throws `DocumentPart.Damage` for an invalid one. `whole` returns the same document as
+  /// a value. It is called only for a path that `JSONPathWalker` cannot follow.
+  package func value(
+    in document: DocumentPart, _ bound: BoundPath, _ context: any FunctionContext, defaults: Defaults,
+    whole: () throws -> JSONBSlice
   ) throws -> Datum {
     try handlingErrors(context, defaults) {
-      if kind != .exists, wrapper == .without {
-        let member: Datum? = try document.withView { try path.member(of: $0).map { try convert($0, context) } }
-        if let member { return member }
+      if kind != .exists, wrapper == .without, let member = try bound.path.member(of: document) {
+        return try convert(member, context)
       }
-      let walked = try document.withView { try path.walk($0, variables, context) { try evaluate($0, context) } }
+      let walked = try bound.path.walk(document, bound.variables, context) { try evaluate($0, context) }
       if let walked { return walked }
       // SQL/JSON may always use the session's time zone.
-      return try evaluate(path.evaluator(of: document, variables, usesZone: true, context), context)
+      return try evaluate(bound.path.evaluator(of: whole(), bound.variables, usesZone: true, context), context)
     }
   }
 
@@ -126,6 +131,7 @@ package struct JSONQuery: Equatable, Sendable {
       if let integer = TextFormat.plainInteger(item.payload, as: returning.type) {
         return try fit(.int(integer), context)
       }
+      if returning.type == .date, let days = CanonicalText.date(item.payload) { return try fit(.int(days), context) }
       return try parse([UInt8](copying: item.payload), context)
     }
   }

@@ -115,7 +115,7 @@ private final class JSONTableReader {
     }
     do {
       let walked: Void? = try parent.withView { whole in
-        try path.walk(whole, variables, context) { walker in
+        try path.walk(whole.part, variables, context) { walker in
           try walker.forEachResult { try add(parent.keeping($0, of: whole), copiedBytes: 0) }
         }
       }
@@ -175,7 +175,7 @@ private final class JSONTableReader {
         row[column] = .integer(position + 1)
         continue
       }
-      let value = try query.value(in: item, path: path, variables, context, defaults: defaults)
+      let value = try query.value(in: item, BoundPath(path: path, variables: variables), context, defaults: defaults)
       row[column] = value
       if case let bytes = value.byteCount, bytes > SQLLimits.smallValueBytes {
         // Each column can copy the whole document.

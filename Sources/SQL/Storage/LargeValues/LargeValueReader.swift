@@ -36,10 +36,13 @@ package final class LargeValueReader {
 
   /// Returns the value of each pointer, which must belong to a column of the table. Throws 53200, 40001 if a locked
   /// row's value has been replaced after the lock was lost, or XX001 if a chunk is missing or invalid.
+  ///
+  /// `unread` has the ids of the columns that are among `ScanColumns.unreadDocuments`.
   package func values(
-    _ pointers: [ValuePointer], of layout: TableLayout, from source: Source, _ environment: any StorageEnvironment
+    _ pointers: [ValuePointer], of layout: TableLayout, from source: Source, unread: [UInt16] = [],
+    _ environment: any StorageEnvironment
   ) throws -> [Datum] {
-    try values(pointers, of: layout, environment) { keys in
+    try values(pointers, of: layout, unread: unread, environment) { keys in
       #if PLANTED_BUGS
         if PlantedBug.valueReadAtOldSnapshot.isPlanted { return try environment.storage.get(keys) }
       #endif
@@ -59,7 +62,8 @@ package final class LargeValueReader {
 
   /// Like the other `values`, for chunks that are not read in the statement's transaction.
   package func values(
-    _ pointers: [ValuePointer], of layout: TableLayout, _ environment: any StorageEnvironment, fetch: Fetch
+    _ pointers: [ValuePointer], of layout: TableLayout, unread: [UInt16] = [], _ environment: any StorageEnvironment,
+    fetch: Fetch
   ) throws -> [Datum] {
     guard !pointers.isEmpty else { return [] }
     guard pointers.allSatisfy(\.isWithinLimits) else { throw layout.corruption }
@@ -70,8 +74,11 @@ package final class LargeValueReader {
     try memory.add(bytes)
     var cells = try assemble(pointers, of: layout, environment, fetch: fetch)
     return try pointers.indices.map { index in
-      let type = layout.table.column(pointers[index].column).type
-      return try value(exchange(&cells[index], with: []), of: type, in: layout, memory, environment)
+      let column = pointers[index].column
+      let cell = exchange(&cells[index], with: [])
+      if unread.contains(column), cell.first == StoredCell.binaryDocumentTag { return .bytes(cell) }
+      let type = layout.table.column(column).type
+      return try value(cell, of: type, in: layout, memory, environment)
     }
   }
 

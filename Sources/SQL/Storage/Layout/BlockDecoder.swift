@@ -11,8 +11,15 @@ package struct ScanColumns {
   package let positions: [Int]
   let returnsKey: Bool
   let returnsRow: Bool
+  /// The `jsonb` columns, as indexes into `positions`, whose consumers also accept a cell in the binary form. Such a cell is returned
+  /// as a string of bytes, without validation (Docs/Decisions/0373).
+  let unreadDocuments: [Int]
 
-  package init(layout: TableLayout, positions: [Int], returnsKey: Bool = false, returnsRow: Bool = false) {
+  package init(
+    layout: TableLayout, positions: [Int], returnsKey: Bool = false, returnsRow: Bool = false,
+    unreadDocuments: [Int] = []
+  ) {
+    self.unreadDocuments = layout.source == .rows ? unreadDocuments : []
     self.layout = layout
     self.positions = positions
     self.returnsKey = returnsKey
@@ -29,6 +36,8 @@ package struct DecodedRows {
     package let row: Int
     package let column: Int
     package let target: ValuePointer
+    /// Whether the column is among `ScanColumns.unreadDocuments`.
+    package let staysUnread: Bool
   }
 
   package var count = 0
@@ -162,6 +171,8 @@ package final class BlockDecoder {
 
   private func prefersTyped(_ rows: Rows) -> Bool { usesKernels && rows.count >= SQLLimits.kernelRowsMin }
 
+  private func staysUnread(_ column: Int) -> Bool { usesKernels && columns.unreadDocuments.contains(column) }
+
   private func copy(_ strings: CellColumn, _ rows: Rows, to vector: Vector, _ decoded: inout DecodedRows) {
     if prefersTyped(rows), strings.appendStrings(rows, lengths: Self.typedLengths, to: vector.beginTyped(.bytes)) != nil
     {
@@ -182,7 +193,9 @@ package final class BlockDecoder {
   /// Returns false if the column has to be decoded value by value.
   private func decodeTyped(_ column: Int, _ rows: Rows, into vector: Vector) -> Bool {
     let type = types[column]
-    guard let vectorType = VectorType(type) else { return false }
+    guard let vectorType = VectorType(type) else {
+      return staysUnread(column) && copyDocuments(column, rows, into: vector)
+    }
     let source = cells[column]
     let result = vector.beginTyped(vectorType)
     switch vectorType {
@@ -197,6 +210,13 @@ package final class BlockDecoder {
       else { return false }
       return copied.isPlainText || isTyped || type == .bytea || type == .uuid || Self.isText(result.view)
     }
+  }
+
+  private func copyDocuments(_ column: Int, _ rows: Rows, into vector: Vector) -> Bool {
+    let result = vector.beginTyped(.bytes)
+    guard cells[column].appendStrings(rows, lengths: Self.typedLengths, to: result) != nil else { return false }
+    let view = result.view
+    return (0..<view.count).allSatisfy { view.isNull(at: $0) || StoredCell.document(view.bytes(at: $0)) != nil }
   }
 
   /// Returns the values of a type that need no further thought, or nil if all integers are such.
@@ -225,6 +245,7 @@ package final class BlockDecoder {
 
   private func decodeDatums(_ column: Int, _ rows: Rows, into vector: Vector, _ decoded: inout DecodedRows) throws {
     let source = cells[column]
+    let staysUnread = staysUnread(column)
     vector.removeAll()
     vector.reserve(rows.count)
     for index in 0..<rows.count {
@@ -232,11 +253,13 @@ package final class BlockDecoder {
       case .null: vector.append(.null)
       case .value(let cell):
         decoded.valueBytesMax = max(decoded.valueBytesMax, cell.count)
-        vector.append(try value(cell, ofColumn: column))
+        let isUnread = staysUnread && StoredCell.document(cell) != nil
+        vector.append(isUnread ? .bytes([UInt8](copying: cell)) : try value(cell, ofColumn: column))
       case .pointer(let cell):
         let id = columns.layout.table.columns[columns.positions[column]].id
         guard let target = ValuePointer(cell: cell), target.column == id else { throw BinaryReader.invalid }
-        decoded.pointers.append(DecodedRows.Pointer(row: index, column: column, target: target))
+        decoded.pointers.append(
+          DecodedRows.Pointer(row: index, column: column, target: target, staysUnread: staysUnread))
         vector.append(.null)
       }
     }

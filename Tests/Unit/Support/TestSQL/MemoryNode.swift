@@ -128,6 +128,9 @@ final class MemoryNode {
     return log.start <= earlier ? log.changes.filter { $0.timestamp > earlier }.map { $0.key } : nil
   }
 
+  /// Overwrites a stored row without a transaction.
+  func replaceRow(_ key: [UInt8], with row: [UInt8]) { rows[key] = row }
+
   fileprivate func takeTimestamp() -> Timestamp {
     if let pastTimestamp { return pastTimestamp }
     lastID += 1

@@ -75,7 +75,9 @@ final class ScanOutput {
     rows.rest = end..<rows.rest.upperBound
     let due = rows.pointers.prefix { $0.row < end }
     rows.pointers = rows.pointers.dropFirst(due.count)
-    let values = try rows.reader.values(due.map { $0.target }, of: rows.layout, from: rows.source, environment)
+    let unread = due.compactMap { $0.staysUnread ? $0.target.column : nil }
+    let values = try rows.reader.values(
+      due.map { $0.target }, of: rows.layout, from: rows.source, unread: unread, environment)
     for (pointer, value) in zip(due, values) { vectors[pointer.column][pointer.row - start] = value }
     return end - start
   }

@@ -41,6 +41,8 @@ final class TableScanOperator: Operator {
   private let rows: VectorSet
   private let batches: ScanOutput
   private let returnsStoredRow: Bool
+  /// See `ScanColumns.unreadDocuments`.
+  private let unreadDocuments: [Int]
   private let isWhole: Bool
   private let isSmall: Bool
   private let rowLock: RowLock.Strength?
@@ -90,6 +92,7 @@ final class TableScanOperator: Operator {
   /// `given` replaces the source of the scan's access.
   init(
     _ scan: Scan, isPartition: Bool = false, isReadToEnd: Bool = false, keysFrom given: (any KeySource)? = nil,
+    unreadDocuments: [ColumnID] = [],
     _ compiler: ExpressionCompiler
   )
     throws
@@ -103,6 +106,7 @@ final class TableScanOperator: Operator {
     let stored = scan.returnsStoredRow ? [output.vector(of: scan.keyColumn), output.vector(of: scan.rowColumn)] : []
     batches = ScanOutput(Array(output.vectors.prefix(scan.positions.count)) + stored)
     returnsStoredRow = scan.returnsStoredRow
+    self.unreadDocuments = unreadDocuments.compactMap(output.position)
     isWhole = scan.access.isWhole && !isPartition
     isSmall = scan.statistics?.rows ?? 0 < Double(Batch.sizeMax)
     rowLock = scan.rowLock
@@ -253,7 +257,8 @@ final class TableScanOperator: Operator {
     if let decoder, decoder.columns.layout === layout { return decoder }
     let new = try BlockDecoder(
       ScanColumns(
-        layout: layout, positions: rowDecoder.positions, returnsKey: returnsStoredRow, returnsRow: returnsStoredRow))
+        layout: layout, positions: rowDecoder.positions, returnsKey: returnsStoredRow, returnsRow: returnsStoredRow,
+        unreadDocuments: unreadDocuments))
     decoder = new
     rangeScan = nil
     return new
