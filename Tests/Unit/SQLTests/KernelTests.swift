@@ -125,6 +125,19 @@ private final class PlainContext: FunctionContext {
     }
   }
 
+  @Test(arguments: [
+    (SQLType.bool, ["true", "f", "yes", "x"]), (.float8, ["0.1", "-12", "-0", "1e2", "9007199254740993"]),
+    (.date, ["2024-02-29", "0001-01-01", "2023-02-29", "2024-2-9"]),
+    (.timestamp, ["2024-02-29 23:59:59", "2024-02-29 10:30:00.25", "2024-02-29 10:30:00.1234567", "2024-02-29"]),
+    (.timestamptz, ["2024-02-29 23:59:59+01", "2024-02-29 10:30:00.25-03:30", "2024-02-29 10:30:00"]),
+  ])
+  func aCastOfOtherTextAgreesWithItsKernel(target: SQLType, texts: [String]) throws {
+    let kernel = try #require(ScalarKernel.forCast(from: .text, to: target, modifier: -1))
+    try compare(kernel, [.text], target.name, constant: { .text($1.pick(texts)) }) {
+      try Cast.convert($0[0], from: .text, to: target, PlainContext())
+    }
+  }
+
   @Test(arguments: [SQLType.int2, .int4, .int8, .numeric, .text, .bpchar, .date, .timestamp, .timestamptz])
   func aTypedColumnIsWrittenAsItsDatumsAre(type: SQLType) throws {
     var random = RandomValues(seed: 1)

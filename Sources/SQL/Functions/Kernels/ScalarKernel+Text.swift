@@ -86,6 +86,26 @@ extension ScalarKernel {
     }
   }
 
+  /// Returns the kernel of a cast from text to a type other than the exact numbers. It accepts only the usual spellings.
+  static func forParsing(_ source: SQLType, as target: SQLType) -> ScalarKernel? {
+    func parsing(to type: VectorType, _ parse: @escaping @Sendable (UnsafeRawBufferPointer) -> Int64?) -> ScalarKernel {
+      ScalarKernel { operands, result, _ in
+        let text = operands[0]
+        return text.map(to: type, into: result) { parse(text.bytes(ofWord: $0)) }
+      }
+    }
+    guard source == .text || source == .varchar else { return nil }
+    switch target {
+    case .bool: return parsing(to: .boolean) { CanonicalText.boolean($0).map { $0 ? 1 : 0 } }
+    case .float8: return parsing(to: .float) { CanonicalText.float($0, isSingle: false)?.word }
+    case .date: return parsing(to: .integer) { CanonicalText.date($0) }
+    case .timestamp, .timestamptz:
+      let hasZone = target == .timestamptz
+      return parsing(to: .integer) { CanonicalText.timestamp($0, hasZone: hasZone, fractionDigitsMax: 6) }
+    default: return nil
+    }
+  }
+
   private static var length: ScalarKernel {
     ScalarKernel { operands, result, _ in
       let text = operands[0]

@@ -23,7 +23,9 @@ package struct ScalarKernel: Sendable {
 
   /// Returns the kernel of a cast to a type with a modifier, or nil if it has none.
   package static func forCast(from source: SQLType, to target: SQLType, modifier: Int32) -> ScalarKernel? {
-    if modifier < 0, let kernel = forNumberText(from: source, to: target) { return kernel }
+    if modifier < 0, let kernel = forNumberText(from: source, to: target) ?? forParsing(source, as: target) {
+      return kernel
+    }
     if source.isInteger || source == .numeric { return forNumberCast(to: target, modifier: modifier) }
     if source.isText, target.isText { return forTextCast(from: source, to: target, modifier: modifier) }
     return modifier < 0 ? forDateCast(from: source, to: target) : nil
