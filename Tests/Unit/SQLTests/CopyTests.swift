@@ -119,6 +119,28 @@ import Testing
     #expect(output(#"copy (values ('\.')) to stdout csv"#) == "\"\\.\"\n")
   }
 
+  @Test func typedValuesAreEscapedOrQuotedToo() {
+    let uuid = "0123abcd-4567-89ef-a0b1-c2d3e4f5a6b9"
+    node.run(
+      """
+      create table t (k integer primary key, flag boolean, token uuid, note text, doc jsonb);
+      insert into t select g, nullif(g % 3, 2) = 1, '\(uuid)', repeat('x', 40) || e'\\t', '{"a": "\\n"}' from generate_series(1, 2500) g
+      """)
+    let query = "copy (select flag, token, right(note, k % 40), doc from t order by k) to stdout"
+    func lines(_ fields: (_ flag: String?, _ note: String) -> String) -> String {
+      let all: [String] = (1...2_500).map { k in
+        let length = k % 40
+        return fields(["f", "t", nil][k % 3], length == 0 ? "" : String(repeating: "x", count: length - 1) + "\t")
+          + "\n"
+      }
+      return all.joined()
+    }
+    let text = lines { #"\#($0 ?? #"\N"#)|\#(uuid)|\#($1.replacing("\t", with: #"\t"#))|{"a": "\\n"}"# }
+    let csv = lines { #"\#($0 ?? ""),\#(uuid),\#($1.isEmpty ? "\"\"" : $1),"{""a"": ""\n""}""# }
+    #expect(output(query + " (delimiter '|')") == text)
+    #expect(output(query + " (format csv)") == csv)
+  }
+
   @Test func aLongLineCanArriveInManyMessages() {
     node.run("create table t (k integer, v text)")
     let piece = [Message.copyData(String(repeating: "ab\\n", count: 10_000)), Message("H")]

@@ -138,7 +138,7 @@ private final class PlainContext: FunctionContext {
     }
   }
 
-  @Test(arguments: [SQLType.int2, .int4, .int8, .numeric, .text, .bpchar, .date, .timestamp, .timestamptz])
+  @Test(arguments: [SQLType.bool, .int2, .int4, .int8, .numeric, .text, .bpchar, .date, .timestamp, .timestamptz])
   func aTypedColumnIsWrittenAsItsDatumsAre(type: SQLType) throws {
     var random = RandomValues(seed: 1)
     let context = try PlainContext()
@@ -151,7 +151,7 @@ private final class PlainContext: FunctionContext {
       else { continue }
       var actual: [UInt8] = []
       var expected: [UInt8] = []
-      withExtendedLifetime(column) { format.appendSized(row: 1, in: context.timeZone, to: &actual) }
+      withExtendedLifetime(column) { format.appendSized(row: 1, to: &actual) }
       let sent = isBinary || values[1].isNull ? values[1] : .bytes(try TextFormat.format(values[1], as: type, context))
       try BinaryFormat.appendSized(sent, as: isBinary ? type : .text, to: &expected)
       #expect(actual == expected, "\(values[1])")

@@ -25,19 +25,15 @@ package protocol SessionClient: AnyObject {
 
 /// Some rows of a result.
 package struct ResultRows {
-  /// The vectors of a running plan.
-  private struct InPlace {
-    let vectors: [Vector]
-    /// For each column, the way to write its typed values.
-    let formats: [ColumnFormat?]
-    let zone: SQLTimeZone
-  }
-
   package let columns: [ResultColumn]
   package let count: Int
   /// The values of each column, unless they are read in place.
   private let copies: [[Datum]]
-  private let inPlace: InPlace?
+  /// The vectors of a running plan, and for each the way to write its typed values. Both are empty if the values are copies.
+  private let vectors: [Vector]
+  private let typedFormats: [ColumnFormat?]
+  /// Keeps the zone of `typedFormats` alive.
+  private let zone: SQLTimeZone?
   private let formats: Formats
   private let context: any TypeContext
 
@@ -47,7 +43,9 @@ package struct ResultRows {
     self.context = context
     count = batch.count
     copies = batch.vectors
-    inPlace = nil
+    vectors = []
+    typedFormats = []
+    zone = nil
   }
 
   /// The vectors must not change while the rows are in use.
@@ -57,42 +55,45 @@ package struct ResultRows {
     self.context = context
     self.count = count
     copies = []
-    let typed = columns.indices.map { column in
+    self.vectors = vectors
+    typedFormats = columns.indices.map { column in
       vectors[column].typed.flatMap {
         ColumnFormat($0, of: columns[column].type, isBinary: formats.isBinary(column), context)
       }
     }
-    inPlace = InPlace(vectors: vectors, formats: typed, zone: context.timeZone)
+    zone = context.timeZone
   }
 
-  package subscript(row: Int, column: Int) -> Datum { inPlace?.vectors[column][row] ?? copies[column][row] }
+  package subscript(row: Int, column: Int) -> Datum { vectors.isEmpty ? copies[column][row] : vectors[column][row] }
 
-  @inline(__always) func isNull(row: Int, column: Int) -> Bool {
-    inPlace?.vectors[column].isNull(at: row) ?? copies[column][row].isNull
+  /// Appends a value in the format that the client has requested. Returns false, and appends nothing, if it is null.
+  @discardableResult @inline(__always) package func append(row: Int, column: Int, to out: inout [UInt8]) throws -> Bool
+  {
+    if column < typedFormats.count, let format = typedFormats[column] { return format.append(row: row, to: &out) }
+    return try appendDatum(row: row, column: column, to: &out)
   }
 
-  /// Appends a value that is not null, in the format that the client has requested.
-  package func append(row: Int, column: Int, to out: inout [UInt8]) throws {
-    if let inPlace, let format = inPlace.formats[column] {
-      format.append(row: row, in: inPlace.zone, to: &out)
-    } else if formats.isBinary(column) {
-      try BinaryFormat.send(self[row, column], as: columns[column].type, to: &out)
+  private func appendDatum(row: Int, column: Int, to out: inout [UInt8]) throws -> Bool {
+    let value = self[row, column]
+    guard !value.isNull else { return false }
+    if formats.isBinary(column) {
+      try BinaryFormat.send(value, as: columns[column].type, to: &out)
     } else {
-      try TextFormat.append(self[row, column], as: columns[column].type, to: &out, context)
+      try TextFormat.append(value, as: columns[column].type, to: &out, context)
     }
+    return true
   }
 
   /// Appends a row's values, each after its length in four bytes, which is -1 for null. Throws 54000 if they exceed `bytesMax`.
   package func appendSized(row: Int, to out: inout [UInt8], bytesMax: Int) throws {
     let first = out.count
     for column in 0..<columns.count {
-      if let inPlace, let format = inPlace.formats[column] {
-        format.appendSized(row: row, in: inPlace.zone, to: &out)
+      if column < typedFormats.count, let format = typedFormats[column] {
+        format.appendSized(row: row, to: &out)
       } else {
         let start = out.count
         out.appendBigEndian(Int32(-1))
-        guard !isNull(row: row, column: column) else { continue }
-        try append(row: row, column: column, to: &out)
+        guard try appendDatum(row: row, column: column, to: &out) else { continue }
         out.patch(Int32(clamping: out.count - start - 4).byteSwapped, at: start)
       }
       guard out.count - first <= bytesMax else {
