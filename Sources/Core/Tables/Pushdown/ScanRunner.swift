@@ -94,13 +94,9 @@ package final class ScanRunner {
   /// Returns how many it has added.
   private func addRows(_ added: Rows) -> Int {
     let bytesMax = TransactionLimits.responseBytes - (groups?.byteCount ?? 0)
-    let columnCount = cells.columnCount
-    for index in 0..<added.count {
-      for column in 0..<columnCount { cells.write(column: column, row: added[index], to: &rows) }
-      rowCount += 1
-      if rowCount >= limit || rows.count >= bytesMax { return index + 1 }
-    }
-    return added.count
+    let count = cells.write(added.prefix(min(added.count, limit - rowCount)), to: &rows, bytesMax: bytesMax)
+    rowCount += count
+    return count
   }
 
   /// Returns the result, and starts an empty one.

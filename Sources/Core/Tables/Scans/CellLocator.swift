@@ -161,17 +161,54 @@ package final class CellLocator {
 
   /// Appends the cell of a located row in the format of `ScanResult`.
   func write(column position: Int, row: Int, to writer: inout ByteWriter) {
-    switch self[position][row] {
-    case .null: writer.writeVarint(0)
-    case .value(let cell):
-      writer.writeFields(bytesMax: FieldWriter.varintBytesMax + cell.count) {
-        $0.writeVarint(UInt64(cell.count) + 1)
-        $0.writeBytes(cell)
-      }
-    case .pointer(let cell):
-      writer.writeVarint(ScanResult.pointerCode)
-      writer.writeBytes(cell)
+    let column = self[position]
+    writer.writeFields(bytesMax: column.resultBytes(at: row)) { column.writeResult(at: row, to: &$0) }
+  }
+
+  /// Appends located rows in the format of `ScanResult`, up to the one with which the writer reaches `bytesMax`. Returns their number.
+  /// They are measured first, so that the buffer grows only once.
+  func write(_ rows: Rows, to writer: inout ByteWriter, bytesMax: Int) -> Int {
+    guard !columns.isEmpty else { return rows.count }
+    let first = self[0]
+    let width = columns.count
+    func column(_ position: Int) -> CellColumn {
+      CellColumn(words: first.words + position &* first.count, count: first.count, arena: first.arena)
     }
+    var bytes = 0
+    var taken = 0
+    while taken < rows.count, taken == 0 || writer.count + bytes < bytesMax {
+      for position in 0..<width { bytes &+= column(position).resultBytes(at: rows[taken]) }
+      taken += 1
+    }
+    writer.writeFields(bytesMax: bytes) { target in
+      var fields = target
+      for index in 0..<taken {
+        for position in 0..<width { column(position).writeResult(at: rows[index], to: &fields) }
+      }
+      target = fields
+    }
+    return taken
+  }
+}
+
+extension CellColumn {
+  /// The number that precedes a cell in a `ScanResult`.
+  @inline(__always) private func resultCode(at row: Int) -> UInt64 {
+    let word = word(at: row)
+    return word >= 0 ? UInt64(ByteSpan.length(word) &+ 1) : word == Self.null ? 0 : ScanResult.pointerCode
+  }
+
+  @inline(__always) fileprivate func resultBytes(at row: Int) -> Int {
+    let code = resultCode(at: row)
+    guard code > 0 else { return 1 }
+    // A varint has seven bits in each byte.
+    return (code < 0x80 ? 1 : (code.bitWidth &- code.leadingZeroBitCount &+ 6) / 7) &+ bytes(at: row).count
+  }
+
+  @inline(__always) fileprivate func writeResult(at row: Int, to fields: inout FieldWriter) {
+    let code = resultCode(at: row)
+    fields.writeVarint(code)
+    if code > 0 { fields.writeShortBytes(bytes(at: row)) }
   }
 }
 

@@ -327,6 +327,8 @@ extension ShardResponse {
       writer.writeList(pages) { $0.writeRows($1) }
       covered.encode(into: &writer)
     case .evaluatedPages(let results, let covered):
+      // Growing would copy the earlier results again. The rest is an estimate for the counts and the range.
+      writer.bytes.reserveCapacity(results.reduce(writer.count + 256) { $0 + $1.byteCount + 16 })
       writer.write(131 as UInt8)
       writer.writeList(results) { $1.encode(into: &$0) }
       covered.encode(into: &writer)

@@ -67,6 +67,8 @@ package final class BlockDecoder {
 
   private var usesKernels = true
   private var runner: ScanRunner?
+  /// Holds the last result of a program, because the rows of `block` may still be needed. A new one would cost page faults each time.
+  private var resultBlock: RowBlock?
   /// The first row of the block that has not been decoded.
   private var position = 0
   /// The work that the program does for each row, and for 512 bytes.
@@ -102,6 +104,7 @@ package final class BlockDecoder {
   /// Ends a run, and frees large buffers.
   package func reset() {
     runner = nil
+    if case .some = resultBlock { resultBlock = nil }
     programWork = (0, 0)
     position = 0
     block.reset()
@@ -150,9 +153,8 @@ package final class BlockDecoder {
   /// Decodes the rows of a program's result into empty vectors.
   package func decodeRows(of result: ScanResult, into vectors: [Vector]) throws -> DecodedRows {
     guard result.rowCount > 0 else { return DecodedRows() }
-    // The rows of the block may still be needed.
-    let copy = RowBlock(keepsKeys: false)
-    defer { withExtendedLifetime(copy) {} }
+    let copy = resultBlock ?? RowBlock(keepsKeys: false)
+    resultBlock = copy
     guard cells.locate(result, in: copy) else { throw columns.layout.corruption }
     return try decodeColumns(Rows(count: result.rowCount), into: vectors)
   }
