@@ -47,6 +47,10 @@ package final class Backend {
   /// Likewise for an error or a notice.
   private static let unchargedReportBytesMax = 32 << 10
   private static let flushBytes = 32 << 10
+  /// Each write of a statement on a worker costs two changes of thread, so the writes of a long result grow to this size.
+  private static let rowFlushBytesMax = 96 << 10
+  /// The size at which the next rows are written.
+  private var rowFlushBytes = Backend.flushBytes
   /// An idle session keeps an output buffer of at most this size.
   private static let idleOutputBytesMax = 16 << 10
   private static let idleValuesMax = 256
@@ -112,7 +116,7 @@ package final class Backend {
 
   private func flush() throws {
     guard !output.bytes.isEmpty else { return }
-    defer { output.bytes.removeAll(keepingCapacity: output.bytes.count <= 2 * Self.flushBytes) }
+    defer { output.bytes.removeAll(keepingCapacity: output.bytes.count <= 2 * rowFlushBytes) }
     let deadline = session?.transactionDeadline ?? .never
     guard deadline == .never, !isOutputCut else { return try write(until: deadline) }
     guard stream.write(output.bytes) else { throw Self.closed }
@@ -251,6 +255,7 @@ package final class Backend {
     try flush()
     stream.reportedOutcome()
     if output.bytes.capacity > Self.idleOutputBytesMax { output.bytes = [] }
+    rowFlushBytes = Self.flushBytes
     if input.count == 0 { input.shrink(isIdle: true) }
     idleDeadline = session.idleDeadline
   }
@@ -392,12 +397,13 @@ extension Backend: SessionClient {
     for row in 0..<rows.count {
       let start = output.bytes.count
       try output.row(row, of: rows, bytesMax: SQLLimits.messageBytesMax)
-      if output.bytes.count >= Self.flushBytes { try flushRows(lastAt: start) }
+      if output.bytes.count >= rowFlushBytes { try flushRows(lastAt: start) }
     }
   }
 
   /// Pays for a large last row until the client has read it. Throws 53200 without sending that row.
   @inline(never) private func flushRows(lastAt start: Int) throws {
+    rowFlushBytes = min(rowFlushBytes + Self.flushBytes / 4, Self.rowFlushBytesMax)
     guard output.bytes.count > Self.unchargedRowBytesMax else { return try flush() }
     let memory: AnyObject?
     do { memory = try session?.reserveMemory(output.bytes.count) } catch {
@@ -452,7 +458,7 @@ extension Backend: SessionClient {
   package func sendCopyData(_ data: [UInt8]) throws {
     let start = output.bytes.count
     output.message("d") { out in data.withBytes { out.appendBytes($0) } }
-    if output.bytes.count >= Self.flushBytes { try flushRows(lastAt: start) }
+    if output.bytes.count >= rowFlushBytes { try flushRows(lastAt: start) }
   }
 
   package func endCopyOutput() { output.message("c") }
