@@ -54,6 +54,8 @@ COLUMNS = {
     "u": [lambda chance: f"'{chance.getrandbits(128):032x}'"], "doc": [quoted(decimal), one_of("'{\"a\": [1]}'", "'\"it''s\"'")],
     "mood": [one_of("'sad'", "'glad'"), cast(one_of("'ok'"), "listed_mood")], "tags": [one_of("'{1,2}'", "'{}'")],
 }
+# The OID of an enum differs between servers.
+RETURNED = ", ".join(name + "::text" * (name == "mood") for name in COLUMNS)
 
 
 def makers(chance, kinds, count):
@@ -84,5 +86,6 @@ def long_lists(chance):
 def long_values(chance):
     names, count = chance.sample(sorted(COLUMNS), chance.pick(1, 2, 4)), chance.pick(7, 8, 20)
     rows = list(zip(*(makers(chance, COLUMNS[name], count) for name in names)))
-    shape = chance.pick(f"insert into listed ({', '.join(names)}) values {{}} returning *", "values {}", "select count(*), min(column1::text) from (values {}) v")
+    shape = chance.pick(f"insert into listed ({', '.join(names)}) values {{}} returning {RETURNED}", "values {}",
+                        "select count(*), min(column1::text) from (values {}) v")
     return twice(lambda: shape.format(", ".join(f"({', '.join(make(chance) for make in row)})" for row in rows)))
