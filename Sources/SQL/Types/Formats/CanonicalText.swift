@@ -24,6 +24,15 @@ package enum CanonicalText {
 
   // MARK: - Dates and times
 
+  /// Reads a `date`, a `timestamp` or a `timestamptz`.
+  static func dateTime(_ text: UnsafeRawBufferPointer, as type: SQLType) -> Int64? {
+    switch type {
+    case .date: date(text)
+    case .timestamp, .timestamptz: timestamp(text, hasZone: type == .timestamptz, fractionDigitsMax: 6)
+    default: nil
+    }
+  }
+
   /// Reads `2026-01-31`, which has the same meaning in every `DateStyle`, as days since 2000.
   package static func date(_ text: UnsafeRawBufferPointer) -> Int64? {
     guard text.count == 10, let century = pair(in: text, at: 0), let yearOfCentury = pair(in: text, at: 2),

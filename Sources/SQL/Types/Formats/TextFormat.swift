@@ -21,7 +21,9 @@ package enum TextFormat {
     case .numeric: return .numeric(try numeric(text, context))
     case .bytea: return .bytes(try bytea(text))
     case .uuid: return .bytes(try uuid(text))
-    case .date, .time, .timestamp, .timestamptz: return .int(try DateTimeParser.parse(text, as: type, context))
+    case .date, .time, .timestamp, .timestamptz:
+      return .int(
+        try text.withBytes { CanonicalText.dateTime($0, as: type) } ?? DateTimeParser.parse(text, as: type, context))
     case .interval:
       if let infinity = Interval(infinity: text) { return .interval(infinity) }
       return .interval(
