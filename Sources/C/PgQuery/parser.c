@@ -35,8 +35,8 @@ void fs_pg_initialize_thread(void) {
   SetDatabaseEncoding(utf8);
 }
 
-// Returns a context with PostgreSQL's default sizes. It has no parent, so it belongs to no thread.
-static void *new_memory_context(void) { return AllocSetContextCreateInternal(NULL, "statement", 0, 8 << 10, 8 << 20); }
+// Returns a context without a parent, which belongs to no thread. Its blocks stay below the size from which malloc maps new pages.
+static void *new_memory_context(void) { return AllocSetContextCreateInternal(NULL, "statement", 0, 8 << 10, 128 << 10); }
 
 // pg_query_nodes_to_protobuf builds the messages in the current memory context, and then calls these two functions to serialize them.
 // The linker redirects those calls here (`--wrap` in Package.swift).

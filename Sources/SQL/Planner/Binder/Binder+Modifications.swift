@@ -243,7 +243,7 @@ extension Binder {
       if targets.hasParts { rows = try rows.map { try targets.merge($0, into: table, self, in: Scope(parent: scope)) } }
       try checkWidth(rows[0].count)
       for row in rows.indices {
-        for index in rows[row].indices {
+        for index in rows[row].indices where !literals.has(index) {
           if let item = rows[row][index] { rows[row][index] = try given(item, at: index) }
         }
       }

@@ -60,6 +60,7 @@ extension Binder {
   func bind(rows syntax: [[Syntax.Expression]], except literals: LiteralColumns = LiteralColumns(), in scope: Scope)
     throws -> [[Expression?]]
   {
+    if literals.isComplete { return Array(repeating: syntax[0].map { _ in nil }, count: syntax.count) }
     var rows: [[Expression?]] = []
     for items in syntax {
       var row: [Expression?] = []

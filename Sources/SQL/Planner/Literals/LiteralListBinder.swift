@@ -127,6 +127,7 @@ struct LiteralListBinder {
 struct LiteralColumns {
   /// For each column of the list, an array with one element for each row. Nil for the columns that are bound item by item.
   private var arrays: [Expression?] = []
+  private var hasArray: [Bool] = []
 
   init() {}
 
@@ -146,11 +147,15 @@ struct LiteralColumns {
         return Expression(.array, values, type: type, modifier: modifier)
       }
     }
+    hasArray = arrays.map { $0 != nil }
   }
 
   subscript(column: Int) -> Expression? { has(column) ? arrays[column] : nil }
 
-  func has(_ column: Int) -> Bool { column < arrays.count && arrays[column] != nil }
+  func has(_ column: Int) -> Bool { column < hasArray.count && hasArray[column] }
+
+  /// Whether no item of the list is left to bind.
+  var isComplete: Bool { !hasArray.isEmpty && !hasArray.contains(false) }
 }
 
 extension Syntax.Expression {
