@@ -163,11 +163,8 @@ extension Binder {
     }
     let name = parts[parts.count - 1]
     if parts.count > 1 {
-      if let value = try Scope.find(
-        name, in: scope.requireRange(named: parts.dropLast(), at: location).columns, at: location)
-      {
-        return value
-      }
+      let range = try scope.requireRange(named: parts.count == 2 ? [parts[0]] : parts.dropLast(), at: location)
+      if let value = try Scope.find(name, in: range.columns, at: location) { return value }
     } else {
       for scope in scope.chain { if let value = try Scope.find(name, in: scope.visible, at: location) { return value } }
       if let range = try scope.range(named: parts, at: location) {

@@ -1,3 +1,5 @@
+import FSSQLTypes
+
 /// The name of a rewrite, an access method or a join method of the optimizer (Docs/Decisions/0177).
 ///
 /// A statement has the same result without any of them. The raw values appear in `filestore.disabled_rules` and `EXPLAIN (RULES)`.

@@ -1,3 +1,5 @@
+import FSSQLTypes
+
 /// The ways of reading, ordering and joining rows that the parameters `enable_*` can disable.
 ///
 /// As in PostgreSQL, a disabled method only costs more than any other, so it is still used if there is no alternative.

@@ -1,3 +1,5 @@
+import FSSQLTypes
+
 // The statements that change roles and privileges.
 
 extension Syntax {

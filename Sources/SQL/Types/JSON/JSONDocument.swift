@@ -202,12 +202,12 @@ package struct JSONDocument {
 
 extension Array {
   /// Returns the position of an index that counts from the end if it is negative, or nil if it is out of range.
-  package func position(wrapping index: Int) -> Int? {
+  @inlinable package func position(wrapping index: Int) -> Int? {
     let position = index < 0 ? index + count : index
     return indices.contains(position) ? position : nil
   }
 
-  package func element(wrapping index: Int) -> Element? { position(wrapping: index).map { self[$0] } }
+  @inlinable package func element(wrapping index: Int) -> Element? { position(wrapping: index).map { self[$0] } }
 }
 
 extension Array where Element == UInt8 {
