@@ -86,7 +86,9 @@ import Testing
       state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
       return Int(state >> 33) % limit
     }
-    func columns() -> [ColumnID] { (0..<random(below: 5)).map { _ in [-1, 62, 254, 900][random(below: 4)] + random(below: 3) } }
+    func columns() -> [ColumnID] {
+      (0..<random(below: 5)).map { _ in [-1, 62, 254, 900][random(below: 4)] + random(below: 3) }
+    }
     for _ in 0..<2_000 {
       let (first, second) = (columns(), columns())
       let (a, b) = (ColumnSet(first), ColumnSet(second))

@@ -18,7 +18,9 @@ import Testing
   private var operatorBytes: Int { node.engine.planCacheStatistics.operatorBytes }
 
   /// Prepares a query in a new session, and runs it for each partition.
-  @discardableResult private func run(_ query: String, as user: String = "admin", after setting: String = "a") -> [String] {
+  @discardableResult private func run(_ query: String, as user: String = "admin", after setting: String = "a")
+    -> [String]
+  {
     node.user = user
     let executions = (0..<4).flatMap { [Message.bind([Array("\($0)".utf8)], statement: "s"), .execute()] }
     let messages = [.query("set app.tag = '\(setting)'"), .parse(query, name: "s")] + executions + [.sync]
@@ -62,7 +64,8 @@ import Testing
   @Test func aStatementContinuesAfterItsPlanHasLeftTheCache() {
     let execution: [Message] = [.bind([Array("2".utf8)], statement: "s"), .execute(), .sync]
     let flood = (0..<600).map { Message.query("select 1 as a\($0) \(String(repeating: " ", count: 8_000))") }
-    let responses = node.exchange([.parse("select sum(id) from p where k = $1", name: "s")] + execution + flood + execution)
+    let responses = node.exchange(
+      [.parse("select sum(id) from p where k = $1", name: "s")] + execution + flood + execution)
     #expect([responses[0], responses[601]].map { $0.first { $0.type == "D" }?.text } == ["200", "200"])
     #expect(operatorBytes == 0)
     #expect(node.engine.reservedBytes == 0)
@@ -71,7 +74,10 @@ import Testing
   @Test func theOperatorsGiveWayToAStatement() {
     run("select sum(id) from p where k = $1")
     #expect(operatorBytes > 0)
-    #expect(node.run("select count(distinct repeat('x', 60000000) || g), array_agg(repeat('y', 60000000)) is null from generate_series(1, 100) g")[0].hasPrefix("ERROR 5"))
+    #expect(
+      node.run(
+        "select count(distinct repeat('x', 60000000) || g), array_agg(repeat('y', 60000000)) is null from generate_series(1, 100) g"
+      )[0].hasPrefix("ERROR 5"))
     #expect(operatorBytes == 0)
   }
 }
