@@ -19,7 +19,7 @@ import FSVectors
 ///
 /// Invariant: codes are recorded only if all reads for them were made within `StorageTransaction.ignoringWrites`.
 final class CodeLoader {
-  private struct LackOfMemory: Error {}
+  private enum LackOfMemory: Error { case inSession, inCache }
 
   private let reader: CodeReader
   private let memory: MemoryReservation
@@ -66,6 +66,9 @@ final class CodeLoader {
     }
     do {
       try storage.ignoringWrites(to: index.stored.id) { try advance(entry, to: snapshot, reading: committedKeys) }
+    } catch LackOfMemory.inSession where entry.hasCodes {
+      // The codes still serve the other sessions.
+      return false
     } catch is LackOfMemory {
       record(.tooLarge(searchesLeft: Self.searchesBeforeRetry), at: snapshot)
       return false
@@ -106,7 +109,7 @@ final class CodeLoader {
     } else {
       codes.replace(0..<0, with: try segments(in: index.wholeRange))
     }
-    guard codes.byteCount <= cache.capacity else { throw LackOfMemory() }
+    guard codes.byteCount <= cache.capacity else { throw LackOfMemory.inCache }
     memory.releaseAll()
     codes.charge(to: cache.pool)
     record(.codes(codes), at: snapshot)
@@ -174,6 +177,6 @@ final class CodeLoader {
   }
 
   private func reserve(_ bytes: Int) throws {
-    guard memory.bytes + bytes <= bytesMax, (try? memory.add(bytes)) != nil else { throw LackOfMemory() }
+    guard memory.bytes + bytes <= bytesMax, (try? memory.add(bytes)) != nil else { throw LackOfMemory.inSession }
   }
 }
