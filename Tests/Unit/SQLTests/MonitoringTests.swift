@@ -31,6 +31,8 @@ import Testing
     ("comment on table t is 'secret'", "comment on table t is $1"),
     ("create table t (a text default 'secret')", "create table t (a text default $1)"),
     ("execute p('secret', 1)", "execute p($1, $2)"),
+    ("SAVEPOINT \"s14_x1\";", "SAVEPOINT $1"), ("release savepoint", "release $1"),
+    ("rollback work to savepoint a", "rollback work to savepoint $1"), ("rollback and chain", "rollback and chain"),
   ])
   func constantsAndCommentsAreRemoved(text: String, expected: String) { #expect(Self.normalized(text) == [expected]) }
 

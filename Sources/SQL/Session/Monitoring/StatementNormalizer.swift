@@ -30,7 +30,8 @@ package enum StatementNormalizer {
     let tokens = Tokens(text).list
     guard !tokens.isEmpty || text.isEmpty else { return Array("<unknown>".utf8) }
     var number: UInt64 = 0
-    var constantsMax = 0
+    let savepointName = savepointName(in: tokens)
+    var constantsMax = savepointName == nil ? 0 : 1
     for token in tokens {
       if token.kind == PG_QUERY__TOKEN__PARAM {
         number = max(number, UInt64(UInt16(String(utf8: text[token.range].dropFirst())) ?? 0))
@@ -46,7 +47,7 @@ package enum StatementNormalizer {
           let isAfterSpace = index > 0 && tokens[index - 1].range.upperBound < range.lowerBound
           if isAfterSpace, !isAfterSign { fields.write(UInt8(ascii: " ")) }
           isAfterSign = isSign(at: index, in: tokens)
-          if isConstant(at: index, in: tokens) {
+          if index == savepointName || isConstant(at: index, in: tokens) {
             number += 1
             fields.write(UInt8(ascii: "$"))
             fields.writeDecimal(number)
@@ -77,6 +78,18 @@ package enum StatementNormalizer {
     case PG_QUERY__TOKEN__SCONST, PG_QUERY__TOKEN__USCONST, PG_QUERY__TOKEN__BCONST, PG_QUERY__TOKEN__XCONST: true
     default: isNumber(token) || isBoolean(token)
     }
+  }
+
+  /// Returns the position of the name in SAVEPOINT, RELEASE or ROLLBACK TO. It counts as a constant, as in PostgreSQL 17, because some
+  /// clients use each name only once.
+  private static func savepointName(in tokens: [Token]) -> Int? {
+    let namesSavepoint =
+      switch tokens.first?.kind {
+      case PG_QUERY__TOKEN__SAVEPOINT, PG_QUERY__TOKEN__RELEASE: true
+      case PG_QUERY__TOKEN__ROLLBACK: tokens.contains { $0.kind == PG_QUERY__TOKEN__TO }
+      default: false
+      }
+    return namesSavepoint ? tokens.lastIndex { $0.kind != PG_QUERY__TOKEN__ASCII_59 } : nil
   }
 
   /// IS TRUE and IS NOT TRUE are operators.
