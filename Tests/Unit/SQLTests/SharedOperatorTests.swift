@@ -75,9 +75,7 @@ import Testing
     run("select sum(id) from p where k = $1")
     #expect(operatorBytes > 0)
     #expect(
-      node.run(
-        "select count(distinct repeat('x', 60000000) || g), array_agg(repeat('y', 60000000)) is null from generate_series(1, 100) g"
-      )[0].hasPrefix("ERROR 5"))
+      node.run("select array_agg(repeat('y', 20000000) || g) is null from generate_series(1, 20) g") == ["ERROR 53200"])
     #expect(operatorBytes == 0)
   }
 }
