@@ -61,6 +61,20 @@ import Testing
     #expect(!usesRule("select from t where day in (\(list("'2024-01-#'")), 'today')"))
   }
 
+  /// Only the first bindings of such a list fit in the parameters.
+  @Test(arguments: [1_500, 1_990, 3_000, 6_000])
+  func aListThatIsBoundSeveralTimesIsNotKeptForOtherValues(count: Int) {
+    let results = [1, 7_001].map { first in
+      let items = (first..<first + count).map(String.init).joined(separator: ",")
+      return node.run("select (id::numeric in (\(items))) between symmetric true and true from t where id = 5")
+    }
+    #expect(results == [["t"], ["f"]])
+  }
+
+  @Test func arraysAreStacked() {
+    #expect(node.run("select array_dims(array[\(list("'{#,1}'::text::int[]"))])") == ["[1:10][1:2]"])
+  }
+
   @Test func aDefinitionKeepsItsItems() {
     node.run("create view v as select id from t where id in (\(list("#")))")
     #expect(node.run("select pg_get_viewdef('v')")[0].contains("ARRAY[\(list("#"))]"))

@@ -54,7 +54,7 @@ struct LiteralListBinder {
     do {
       guard let (written, samples) = try classify(items),
         let constructor = try construct(samples.map { try binder.bind($0.syntax, in: scope) }),
-        constructor.operation == .array, let elementType = constructor.type.element
+        constructor.operation == .array, !constructor.stacksArrays, let elementType = constructor.type.element
       else { return nil }
       let forms = zip(samples, constructor.arguments).compactMap { LiteralForm(writtenType: $0.type, boundAs: $1) }
       guard forms.count == samples.count, let elements = try convert(written, by: forms) else { return nil }

@@ -39,6 +39,8 @@ package final class LiteralTracker {
     var steps: [LiteralTemplate.Step] = []
     /// One for each literal.
     var uses: [Use]
+    /// The offsets of the lists that have become constants. Their literals are fixed, whatever another binding has made of them.
+    var constantLists: [ClosedRange<Int>] = []
     /// The operations that have been folded, by the first parameter among their arguments. Never iterated.
     var folded: [Int: [(operation: Expression, parameter: Int)]] = [:]
     /// The parameters that are pinned, and the arrays whose lengths are. Never iterated.
@@ -51,6 +53,11 @@ package final class LiteralTracker {
     /// The memory of the values, and of what the steps retain, in bytes.
     var valueBytes = 0
     var retainedBytes = 0
+
+    /// Returns whether a statement that shares the plan must have the same literal at this position.
+    func isFixed(_ position: Int) -> Bool {
+      uses[position] == .fixed || constantLists.contains { $0.contains(literals[position].range.lowerBound) }
+    }
   }
 
   package let mode: PlanCacheMode
@@ -92,7 +99,7 @@ package final class LiteralTracker {
       if !assumption.usesOwnParameters { progress.steps.append(.assumption(assumption)) }
       progress.retainedBytes += assumption.byteCount
     }
-    let fixed = progress.literals.indices.filter { progress.uses[$0] == .fixed }.map {
+    let fixed = progress.literals.indices.filter(progress.isFixed).map {
       (position: $0, text: Array(progress.text[progress.literals[$0].range]))
     }
     let template = LiteralTemplate(
@@ -118,6 +125,10 @@ package final class LiteralTracker {
   /// Returns the parameter for a constant array that the binder has made from a list of literals, or else that array.
   func parameter(for array: Expression, of written: LiteralListBinder.Written, _ forms: [LiteralForm]) -> Expression {
     guard progress?.literals.isEmpty == false, let value = array.constant, canBeParameter(value, of: array.type) else {
+      // A negative number is located at its sign.
+      if let first = written.locations.min(), let last = written.locations.max() {
+        progress?.constantLists.append(first...last + 1)
+      }
       return array
     }
     let elements = value.array.elements

@@ -83,9 +83,30 @@ def long_lists(chance):
 
 
 @form
+def lists_bound_repeatedly(chance):
+    """BETWEEN binds its operand several times, so the copies of a list can exceed the memory for parameters."""
+    table, count = chance.relation(), chance.pick(8, chance.randrange(1_000, 2_500))
+
+    def statement():
+        first = chance.pick(1, 7_000)
+        items = ", ".join(map(str, range(first, first + count)))
+        return f"select (id::numeric in ({items})) between symmetric true and true from {table} where id = 5"
+
+    return twice(statement)
+
+
+@form
+def long_arrays(chance):
+    kinds = chance.choice([*COLUMNS.values(), [cast(one_of("'{1,2}'", "'{3,4}'"), "text", "int[]")], [one_of("null::text::int[]")]])
+    items = makers(chance, [make for make in kinds if make(chance) != "default"], chance.pick(7, 8, 20))
+    return twice(lambda: f"select a::text, array_dims(a) from (select array[{', '.join(make(chance) for make in items)}] a) s")
+
+
+@form
 def long_values(chance):
     names, count = chance.sample(sorted(COLUMNS), chance.pick(1, 2, 4)), chance.pick(7, 8, 20)
     rows = list(zip(*(makers(chance, COLUMNS[name], count) for name in names)))
-    shape = chance.pick(f"insert into listed ({', '.join(names)}) values {{}} returning {RETURNED}", "values {}",
+    shown = ", ".join(f"column{number}" + "::text" * (name == "mood") for number, name in enumerate(names, 1))
+    shape = chance.pick(f"insert into listed ({', '.join(names)}) values {{}} returning {RETURNED}", f"select {shown} from (values {{}}) v",
                         "select count(*), min(column1::text) from (values {}) v")
     return twice(lambda: shape.format(", ".join(f"({', '.join(make(chance) for make in row)})" for row in rows)))
