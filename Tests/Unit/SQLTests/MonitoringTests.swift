@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLSession
+import FSSQLSyntax
 import Testing
 
 @testable import TestSQL
