@@ -20,6 +20,9 @@ package final class Function: Sendable, Equatable {
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
+    /// Other modules would call the standard library's generic form.
+    package func contains(_ member: Traits) -> Bool { rawValue & member.rawValue == member.rawValue }
+
     /// The result depends on the session or the transaction, but not on the row.
     package static let stable = Traits(rawValue: 1)
     /// The result can differ between calls, or the call has an effect.

@@ -8,10 +8,7 @@ package enum Optimizer {
     _ statement: StatementPlan, literals: LiteralTracker? = nil, isCursor: Bool = false, _ context: any PlanningContext
   ) throws -> StatementPlan {
     guard let memory = statement.memory else { preconditionFailure("the plan has not been shared") }
-    let environment = RuleEnvironment(
-      statement: statement, columns: StatementColumns(statement.columns),
-      rules: RuleLog(disabled: context.disabledRules),
-      folder: ConstantFolder(context, charging: memory), literals: literals, context: context)
+    let environment = RuleEnvironment(statement, charging: memory, literals: literals, context)
     try ParameterConditions.apply(environment)
     TrapSite.planner.reach()
     let parts = try ColumnPruner.prune(environment)

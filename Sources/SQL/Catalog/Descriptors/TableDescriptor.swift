@@ -54,6 +54,9 @@ package struct TableDescriptor: Codable, Sendable {
 
   private var fields: CopyOnWrite<Fields>
 
+  /// Whether both stem from one value, and neither has been changed since. Equal descriptors need not be copies.
+  package func isCopy(of other: TableDescriptor) -> Bool { fields.sharesStorage(with: other.fields) }
+
   package var oid: OID {
     get { fields.value.oid }
     set { fields.value.oid = newValue }

@@ -142,8 +142,8 @@ struct Estimator {
     switch plan.operation {
     case .values(_, let rows, _): return Double(rows.count)
     case .scan(let scan):
-      let rows = self.rows(of: scan) * selectivity(of: scan.access.conditions)
-      return scan.access.isPoint && !scan.access.prefix.contains(where: \.isList) ? 1 : max(1, rows)
+      if scan.access.isPoint, !scan.access.prefix.contains(where: \.isList) { return 1 }
+      return max(1, rows(of: scan) * selectivity(of: scan.access.conditions))
     case .catalogScan(let scan): return rows(of: scan)
     case .functions(let calls, _): return calls.reduce(1) { max($0, rows(ofCall: $1.call)) }
     case .projectSet(let calls): return min(1e15, input * calls.reduce(1) { max($0, rows(ofCall: $1.value)) })
@@ -151,6 +151,7 @@ struct Estimator {
     case .workTable: return Self.resultRows
     case .recursion: return input + (plan.inputs[1].estimatedRows ?? 1)
     case .filter(let conditions):
+      if input <= 1 { return 1 }
       if case .catalogScan(let scan) = plan.inputs[0].operation, !scan.lookups.isEmpty {
         return max(1, min(input, Self.tableRows * selectivity(of: conditions)))
       }

@@ -102,7 +102,9 @@ enum StatementTraits {
       else { return false }
       return lockInScan(&plan.inputs[0], lock.strength, forClause: true)
     case .filter, .project, .limit:
-      return !plan.expressions.contains(where: \.isVolatile) && accessesOneRow(&plan.inputs[0])
+      var isVolatile = false
+      plan.forEachExpression { isVolatile = isVolatile || $0.isVolatile }
+      return !isVolatile && accessesOneRow(&plan.inputs[0])
     default: return false
     }
   }

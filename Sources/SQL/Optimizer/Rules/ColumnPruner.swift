@@ -31,9 +31,12 @@ struct ColumnPruner {
     var plan = original
     switch plan.operation {
     case .project(let projections):
-      let needed = projections.filter { used.contains($0.column) || $0.value.isVolatile }
+      var needed = projections
+      if !projections.indices.allSatisfy({ used.contains(projections[$0].column) }) {
+        needed.removeAll { !used.contains($0.column) && !$0.value.isVolatile }
+        plan.operation = .project(needed)
+      }
       guard !needed.isEmpty else { return try prune(plan.inputs[0]) }
-      plan.operation = .project(needed)
       if isBelowBarrier { environment.columns.guarded.formUnion(needed.map { $0.column }) }
     case .scan(var scan):
       scan.positions = scan.positions.filter { used.contains(scan.columns[$0]) }
@@ -74,7 +77,7 @@ struct ColumnPruner {
       change.onConflict?.usedPositions = columns.indices.filter { used.contains(columns[$0]) }
       plan.operation = .modify(change)
     } else {
-      for expression in plan.expressions { try expression.forEach { try noteUses($0) } }
+      try plan.forEachExpression { try $0.forEach { try noteUses($0) } }
     }
     // A lateral input on the right uses columns of the left one.
     for position in plan.inputs.indices.reversed() {

@@ -1,13 +1,26 @@
 import FSSQLPlanner
+import FSSQLTypes
 
 /// What the phases of the optimizer share for one statement.
-struct RuleEnvironment {
+final class RuleEnvironment {
   let statement: StatementPlan
   let columns: StatementColumns
   let rules: RuleLog
   let folder: ConstantFolder
   let literals: LiteralTracker?
   let context: any PlanningContext
+
+  init(
+    _ statement: StatementPlan, charging memory: MemoryReservation, literals: LiteralTracker?,
+    _ context: any PlanningContext
+  ) {
+    self.statement = statement
+    columns = StatementColumns(statement.columns)
+    rules = RuleLog(disabled: context.disabledRules)
+    folder = ConstantFolder(context, charging: memory)
+    self.literals = literals
+    self.context = context
+  }
 }
 
 /// The plans that make up a statement: its own, and those of its subqueries and common tables.

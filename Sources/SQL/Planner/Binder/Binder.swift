@@ -161,8 +161,8 @@ package final class Binder {
     try checkReadsAsCurrentRole()
     try chargeMemory()
     let rereads = lockedTables.contains { isReadAgain($0.table) }
-    var readsWhileWriting = query.outputs.contains(where: \.value.hasSubquery)
-    if case .modify = query.plan.operation {
+    var readsWhileWriting = rereads && query.outputs.contains(where: \.value.hasSubquery)
+    if rereads, case .modify = query.plan.operation {
       readsWhileWriting = readsWhileWriting || query.plan.expressions.contains(where: \.hasSubquery)
     }
     let keyed = returnsRowKeys ? plan.identifiedScans : []
@@ -170,7 +170,7 @@ package final class Binder {
       plan: plan, result: verb == "SELECT" || !result.isEmpty ? result : nil,
       outputs: outputs + keyed.map { $0.keyColumn }, verb: verb,
       sideEffects: sideEffects,
-      columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || rereads && readsWhileWriting,
+      columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || readsWhileWriting,
       usesCatalog: usesCatalog, readsSystemTables: readsSystemTables,
       hasTransientValues: hasTransientValues,
       namedObjects: references.map(\.oid), requirements: requirements, memory: memory,
@@ -412,11 +412,14 @@ package final class Binder {
   func materialize(_ query: BoundQuery, as alias: String? = nil, depth: Int = .max) throws -> (
     plan: Plan, columns: [ColumnID]
   ) {
+    var ids: [ColumnID] = []
+    ids.reserveCapacity(query.outputs.count)
     let projections = try query.outputs.map { output in
       let value = try resolvingUnknown(output.value)
-      return Projection(column: newColumn(output.name, of: alias, like: value, depth: depth), value: value)
+      ids.append(newColumn(output.name, of: alias, like: value, depth: depth))
+      return Projection(column: ids[ids.count - 1], value: value)
     }
-    return (query.plan.projecting(projections), projections.map(\.column))
+    return (query.plan.projecting(projections), ids)
   }
 
   /// Returns a scope with the columns of one row of a table.

@@ -26,11 +26,11 @@ struct Overloads<Target> {
   /// Returns no candidate if none fits, and several if the call is ambiguous.
   mutating func resolve() -> [Candidate] {
     let arguments = arguments
+    if let exact = candidates.first(where: { Self.isExact($0.parameters, for: arguments, isOperator: isOperator) }) {
+      return candidates.count == 1 ? candidates : [exact]
+    }
     let known = arguments.filter { $0 != .unknown }
     let assumed = known.first.map { type in arguments.map { $0 == .unknown ? type : $0 } }
-    if let exact = candidates.first(where: { Self.isExact($0.parameters, for: arguments, isOperator: isOperator) }) {
-      return [exact]
-    }
     candidates = candidates.filter { [userCasts] in $0.accepts(arguments, userCasts) }
     keepBest { $0 == $1 && !$1.isDomain }
     keepBest { $0 == $1 || $1.isPreferred && $1.category == $0.category }

@@ -67,7 +67,7 @@ struct SelectBinder {
     if !expandsLast { addSetReturningFunctions() }
     if order.isEmpty, distinct != nil { computeVolatileOutputs() }
     let ties = try addOrder(order, distinct: distinct, isDistinctOn: select.distinct?.isEmpty == false)
-    addSetReturningFunctions()
+    if expandsLast { addSetReturningFunctions() }
     if !query.locking.isEmpty { try addLocks(inner, joins, recheck: joinConditions + conditions) }
     // The rows that OFFSET skips and the row that ends the ties are computed too.
     if limit.offset != nil || query.includesTies { computeVolatileOutputs() }
@@ -93,9 +93,11 @@ struct SelectBinder {
   }
 
   private func finish(_ limit: (count: Expression?, offset: Expression?), ties: [ColumnID]) -> BoundQuery {
-    let isLimited = limit.count != nil || limit.offset != nil
-    let limited = Plan(.limit(count: limit.count, offset: limit.offset, ties: query.includesTies ? ties : []), plan)
-    return BoundQuery(plan: isLimited ? limited : plan, outputs: Array(items[..<outputCount]))
+    var result = BoundQuery(plan: plan, outputs: items.count == outputCount ? items : Array(items[..<outputCount]))
+    if limit.count != nil || limit.offset != nil {
+      result.plan = Plan(.limit(count: limit.count, offset: limit.offset, ties: query.includesTies ? ties : []), plan)
+    }
+    return result
   }
 
   // MARK: - References to outputs
@@ -213,7 +215,7 @@ struct SelectBinder {
   }
 
   private mutating func addSetReturningFunctions() {
-    guard items.contains(where: { $0.value.returnsSet }) else { return }
+    guard items.indices.contains(where: { items[$0].value.returnsSet }) else { return }
     var values: [Expression] = items.map { $0.value }
     // As in PostgreSQL, each volatile output makes its own call, unless some set is an argument of an expression.
     let hasNestedSets = values.contains { value in
@@ -240,6 +242,7 @@ struct SelectBinder {
   private mutating func addOrder(_ order: [(item: Int, order: SortOrder)], distinct: [Int]?, isDistinctOn: Bool) throws
     -> [ColumnID]
   {
+    guard !order.isEmpty || distinct != nil else { return [] }
     var projector = Projector(binder, depth: scope.depth)
     var columns = [Int: ColumnID]()
     for position in (order.map(\.item) + (distinct ?? [])).sorted() where columns[position] == nil {

@@ -154,11 +154,11 @@ package struct Expression: Equatable {
   /// Visits this node and all below it, but not the plans of subqueries.
   package func forEach(_ visit: (Expression) throws -> Void) rethrows {
     try visit(self)
-    for argument in arguments { try argument.forEach(visit) }
+    for position in arguments.indices { try arguments[position].forEach(visit) }
   }
 
   package func contains(where matches: (Expression) -> Bool) -> Bool {
-    matches(self) || arguments.contains { $0.contains(where: matches) }
+    matches(self) || arguments.indices.contains { arguments[$0].contains(where: matches) }
   }
 
   /// Replaces the topmost nodes for which `replacement` returns an expression.
@@ -214,7 +214,7 @@ package struct Expression: Equatable {
     if case .cast = operation { return Cast.isStable(from: arguments[0].type, to: type) }
     guard let traits = appliedFunction?.traits else { return false }
     if traits.contains(.castsToText) { return arguments.contains { Cast.isStable(from: $0.type, to: .text) } }
-    return !traits.isDisjoint(with: [.stable, .volatile])
+    return traits.contains(.stable) || traits.contains(.volatile)
   }
 
   /// Whether simple rules show that no row can make the expression raise an error. It may then be evaluated for more rows than the

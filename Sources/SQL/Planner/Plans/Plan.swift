@@ -170,6 +170,12 @@ package struct Plan {
   }
 
   /// The expressions that `updateExpressions` visits.
+  /// Visits `expressions`, without collecting those of the most frequent nodes.
+  package func forEachExpression(_ visit: (Expression) throws -> Void) rethrows {
+    guard case .project(let projections) = operation else { return try expressions.forEach(visit) }
+    for position in projections.indices { try visit(projections[position].value) }
+  }
+
   private var updatedExpressions: [Expression] {
     var copy = self
     var found = [Expression]()

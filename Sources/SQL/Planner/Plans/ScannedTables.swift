@@ -21,11 +21,11 @@ package final class ScannedTables: Sendable {
   /// `plans` are all parts of a statement, and `written` the tables that it changes or locks. Returns nil if the statement
   /// reads no stored table, or reads something else too.
   package init?(_ plans: [Plan], written: [TableDescriptor]) {
-    var names: Set<Name> = []
+    var names: [Name] = []
     var lookups: [Lookup] = []
     func add(_ table: TableDescriptor, indexes: [IndexDescriptor]) {
-      names.insert(Name(table.storage))
-      names.formUnion(indexes.compactMap(\.storage).map { Name($0) })
+      names.append(Name(table.storage))
+      for index in indexes { if let storage = index.storage { names.append(Name(storage)) } }
     }
     var pending = plans
     while let plan = pending.popLast() {
@@ -47,7 +47,7 @@ package final class ScannedTables: Sendable {
       add(table, indexes: table.indexes)
     }
     guard !names.isEmpty else { return nil }
-    self.names = names.sorted().map(\.text)
+    self.names = (names.count == 1 ? names : Set(names).sorted()).map(\.text)
     self.lookups = lookups
   }
 

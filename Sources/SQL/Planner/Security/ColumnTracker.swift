@@ -27,8 +27,11 @@ struct ColumnTracker {
 
   /// Tags a source that has exactly the columns of a relation. `used` grows as names are resolved.
   mutating func track(_ source: inout BoundSource, of relation: Relation, in used: UsedColumns) {
-    for (position, column) in zip(source.visible.indices, relation.columns) {
-      source.visible[position].value.access = Tag(mention: Int32(mentions.count), column: column.id)
+    let columns = relation.columns
+    // This reference would make the changes copy the array.
+    source.ranges[0].columns = []
+    for position in 0..<min(source.visible.count, columns.count) {
+      source.visible[position].value.access = Tag(mention: Int32(mentions.count), column: columns[position].id)
     }
     source.ranges[0].columns = source.visible
     mentions.append(used)

@@ -51,13 +51,12 @@ package final class StatementTotals: Sendable {
   }
 
   fileprivate let summary: StatementSummary
-  /// Increases with the order of creation.
-  fileprivate let number: UInt64
+  fileprivate let key: StatementStatistics.Key
   fileprivate let state = SessionMutex(State())
 
-  fileprivate init(_ summary: StatementSummary, number: UInt64) {
+  fileprivate init(_ summary: StatementSummary, key: StatementStatistics.Key) {
     self.summary = summary
-    self.number = number
+    self.key = key
   }
 
   /// Returns false, and adds nothing, if the statistics no longer list these totals.
@@ -86,7 +85,7 @@ package final class StatementTotals: Sendable {
 ///
 /// Invariant: there are at most `entriesMax` entries, and each has at least one call.
 package struct StatementStatistics {
-  private struct Key: Hashable {
+  fileprivate struct Key: Hashable {
     let fingerprint: Int64
     let database: Name
     let user: Name
@@ -94,9 +93,10 @@ package struct StatementStatistics {
     func hash(into hasher: inout Hasher) { hasher.combine(fingerprint) }
   }
 
-  /// Iterated only if followed by a sort, or where the order does not matter.
+  /// Never iterated.
   private var entries: [Key: StatementTotals] = [:]
-  private var lastNumber: UInt64 = 0
+  /// The same totals, in the order of their creation.
+  private var ordered: [StatementTotals] = []
 
   package static let entriesMax = 1_000
 
@@ -112,41 +112,42 @@ package struct StatementStatistics {
 
   private mutating func addEntry(_ key: Key, _ summary: StatementSummary) -> StatementTotals {
     if entries.count >= Self.entriesMax { evict() }
-    lastNumber += 1
-    let totals = StatementTotals(summary, number: lastNumber)
+    let totals = StatementTotals(summary, key: key)
     entries[key] = totals
+    ordered.append(totals)
     return totals
   }
 
   /// Removes the least used tenth, as pg_stat_statements does, so that a flood of unique statements leaves the frequent ones.
   private mutating func evict() {
-    var ranks: [(usage: Double, number: UInt64, index: [Key: StatementTotals].Index)] = []
-    ranks.reserveCapacity(entries.count)
-    for index in entries.indices {
-      let totals = entries.values[index]
-      let usage = totals.state.withLock { state in
+    let usages = ordered.map { totals in
+      totals.state.withLock { state in
         defer { state.usage *= 0.95 }
         return state.usage
       }
-      ranks.append((usage, totals.number, index))
     }
-    ranks.sort { $0.usage < $1.usage || $0.usage == $1.usage && $0.number < $1.number }
-    for key in ranks.prefix(Self.entriesMax / 10).map({ entries.keys[$0.index] }) {
-      entries.removeValue(forKey: key)?.state.withLock { $0.isListed = false }
+    // Older entries have decayed more, so a flood of unique statements is almost in order already.
+    let evicted = RangeSet(
+      usages.indices.sorted { usages[$0] < usages[$1] }.prefix(Self.entriesMax / 10), within: usages)
+    for totals in ordered[evicted] {
+      entries[totals.key] = nil
+      totals.state.withLock { $0.isListed = false }
     }
+    ordered.removeSubranges(evicted)
   }
 
   mutating func removeAll() {
-    for totals in entries.values { totals.state.withLock { $0.isListed = false } }
+    for totals in ordered { totals.state.withLock { $0.isListed = false } }
     entries = [:]
+    ordered = []
   }
 
   /// The rows of `fs_statement_statistics`, as JSON objects.
   package var rows: [[UInt8]] {
-    entries.sorted { $0.value.number < $1.value.number }.map { key, totals in
+    ordered.map { totals in
       let entry = totals.state.withLock { $0 }
       var json = JSONObjectWriter()
-      json.add(totals.summary, database: key.database.text, user: key.user.text)
+      json.add(totals.summary, database: totals.key.database.text, user: totals.key.user.text)
       json.add("calls", entry.calls)
       json.add("errors", entry.errors)
       json.add(entry.counters)
@@ -163,17 +164,21 @@ package struct StatementStatistics {
 
 /// A log-linear histogram with four buckets for each power of two, from 4 µs to over an hour.
 struct DurationHistogram {
-  private var counts = [UInt64](repeating: 0, count: 120)
+  private static var bucketsMax: Int { 120 }
+  /// It ends with the highest bucket that has been used.
+  private var counts: [UInt64] = []
 
   mutating func add(_ duration: Nanoseconds) {
     let microseconds = max(4, duration.rawValue / 1_000)
     let shift = 61 - microseconds.leadingZeroBitCount
-    counts[min(counts.count - 1, 4 * shift + Int(microseconds >> shift) - 4)] += 1
+    let bucket = min(Self.bucketsMax - 1, 4 * shift + Int(microseconds >> shift) - 4)
+    if bucket >= counts.count { counts += repeatElement(0, count: bucket + 1 - counts.count) }
+    counts[bucket] += 1
   }
 
   /// The upper bound of the bucket that has the 99th percentile. It is at most 25 % too high.
   var percentile99: Nanoseconds {
-    var bucket = counts.count - 1
+    var bucket = max(0, counts.count - 1)
     var allowedAbove = counts.reduce(0, +) / 100
     while bucket > 0, counts[bucket] <= allowedAbove {
       allowedAbove -= counts[bucket]

@@ -72,6 +72,7 @@ package final class SQLEngine: Sendable {
   /// The lanes of a node share it.
   let codeCache: CodeCache
   let plans: PlanCache
+  let layouts = LayoutCache()
   /// It has a quarter of the memory for plans.
   package let systemRows: SystemRowCache
   package let catalogBudget: CatalogBudget

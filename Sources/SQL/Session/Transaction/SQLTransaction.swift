@@ -615,7 +615,8 @@ package final class SQLTransaction {
     {
       try StorageFinder(self).checkStillHasNamedStorage(table)
     }
-    let layout = TableLayout(table, index: index ?? table.primaryKey, in: stored)
+    let layout =
+      index.map { TableLayout(table, index: $0, in: stored) } ?? node.engine.layouts.layout(of: table, in: stored)
     try layout.checkCollators()
     return layout
   }
