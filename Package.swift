@@ -20,6 +20,11 @@ let selectedTests = Context.environment["FILESTORE_TEST_TARGETS"]?.split(separat
 /// takes only one, and building them one after another leaves cores idle.
 let selectedPrograms = Context.environment["FILESTORE_PROGRAMS"]?.split(separator: " ").map(String.init)
 
+/// Cluster/build sets one of these for profile-guided optimization (Docs/Decisions/0376). FILESTORE_PROFILE is the path of the profile
+/// to use, and FILESTORE_INSTRUMENTED makes `filestored` record one.
+let profile = Context.environment["FILESTORE_PROFILE"]
+let isInstrumented = Context.environment["FILESTORE_INSTRUMENTED"] != nil
+
 let strict: [SwiftSetting] =
   [
     .swiftLanguageMode(.v6),
@@ -391,6 +396,30 @@ let alignedForHugePages = LinkerSetting.unsafeFlags(["-Xlinker", "-z", "-Xlinker
 let cachedAllocations = LinkerSetting.unsafeFlags(
   ["-Xlinker", "--wrap=swift_slowAlloc", "-Xlinker", "--wrap=swift_slowDealloc"])
 
+func llvmOptions(_ options: String...) -> [String] { options.flatMap { ["-Xllvm", "-\($0)"] } }
+
+/// A profile has no values, and the names of its functions have no directories.
+let profileFormat = llvmOptions("disable-vp", "static-func-full-module-prefix=false")
+
+/// The counters are mapped to their file, so a node that is killed loses none. That rules out the profiling of values.
+let profileGeneration =
+  ["-Xfrontend", "-ir-profile-generate"] + profileFormat + llvmOptions("runtime-counter-relocation")
+
+/// A function that has changed since the training is compiled as without a profile. Code that the training has not reached moves out
+/// of the way, but is still optimized for speed. The limits for hot and cold code are absolute, because a function that many files
+/// share is counted once for each, which distorts LLVM's percentiles.
+func profileUse(_ path: String) -> [String] {
+  ["-Xfrontend", "-ir-profile-use=\(path)"] + profileFormat
+    + llvmOptions(
+      "no-pgo-warn-mismatch", "pgso=false", "profile-summary-hot-count=20000", "profile-summary-cold-count=0")
+    + llvmOptions("enable-split-machine-functions", "mfs-psi-cutoff=0")
+}
+
+if let flags = isInstrumented ? profileGeneration : profile.map(profileUse) {
+  let server = transitiveClosure(of: ["filestored"], in: package.targets)
+  for target in package.targets where server.contains(target.name) { target.swiftSettings?.append(.unsafeFlags(flags)) }
+}
+
 // An application that depends on FileStoreClient selects nothing, and so gets no unsafe flags.
 if selectedPrograms != nil || selectedTests != nil {
   for target in package.targets {
@@ -409,6 +438,7 @@ if let selectedPrograms {
   for target in package.targets where target.type == .executable {
     target.linkerSettings =
       staticRuntime + (target.name == "filestored" ? [alignedForHugePages, cachedAllocations] : [])
+    if isInstrumented { target.linkerSettings?.append(.unsafeFlags(["-profile-generate"])) }
   }
 }
 if hasThreadsOnly {

@@ -57,6 +57,12 @@ class KeptBuild(unittest.TestCase):
     def program(self, clone):
         return (clone / ".build/release/filestored").read_text()
 
+    def test_a_new_profile_compiles_everything_again(self):
+        clone = self.clone(a="1")
+        for profile, compiles in (("first", True), ("first", False), ("second", True)):
+            (clone / "Sources/filestored.profdata").write_text(profile)
+            self.assertEqual(self.compiles(clone), compiles)
+
     def test_an_equal_clone_compiles_nothing(self):
         first, second = self.clone(a="1"), self.clone(a="1")
         self.assertEqual([self.compiles(first), self.compiles(second), self.program(second)], [True, False, "1"])

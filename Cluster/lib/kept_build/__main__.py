@@ -1,6 +1,7 @@
 """The command line. Cluster/build describes the options."""
 
 import argparse
+import hashlib
 import os
 import pathlib
 import shutil
@@ -16,10 +17,11 @@ LOG = CLONE / ".build/logs/build.log"
 # Each compiled module adds a line with its name, its CPU seconds and the checksum of all sources. Tests/run reads them.
 TIMES = CLONE / ".build/logs/modules.tsv"
 PROGRAMS = ["filestored", "fscluster", "fsbench", "simulate", "budgets", "ChaosTests", "bank"]
+PROFILE = "Sources/filestored.profdata"
 TESTS = "FileStorePackageTests"
 UNOPTIMIZED = ["-debug-info-format", "none", "-Xswiftc", "-Onone", "-Xswiftc", "-no-emit-module-separately-wmo"]
 # Measured on a 2 GHz Xeon. The dependencies between the modules keep about three cores busy.
-CPU_SECONDS_PER_MEGABYTE = {"release": 140, "unoptimized": 42}
+CPU_SECONDS_PER_MEGABYTE = {"release": 140, "unoptimized": 42, "unprofiled": 140, "instrumented": 150}
 USEFUL_CORES = 3
 
 
@@ -27,7 +29,8 @@ def parse_options():
     parser = argparse.ArgumentParser(prog="Cluster/build", allow_abbrev=False)
     parser.add_argument("--system", required=True, help=argparse.SUPPRESS)
     parser.add_argument("--cold", action="store_true")
-    parser.add_argument("--unoptimized", dest="kind", action="store_const", const="unoptimized", default="release")
+    for kind in ("unoptimized", "unprofiled", "instrumented"):
+        parser.add_argument(f"--{kind}", dest="kind", action="store_const", const=kind, default="release")
     parser.add_argument("--tests", metavar="TARGETS")
     parser.add_argument("programs", nargs="*", metavar="PROGRAM", default=["filestored", "fscluster"])
     options = parser.parse_intermixed_args()
@@ -68,13 +71,22 @@ def compile_and_record(compiler, arguments, pending, checksum):
     print(f"Modules compiled: {len(times)}, in {elapsed} ({sum(times.values()):.0f} s of CPU time)")
 
 
+def profile_settings(kind, directory):
+    """Returns the variables for Package.swift, and the checksum of the profile that they select."""
+    if kind == "release" and (CLONE / PROFILE).exists():
+        return {"FILESTORE_PROFILE": str(directory.package / PROFILE)}, hashlib.sha256((CLONE / PROFILE).read_bytes()).hexdigest()
+    return {"FILESTORE_INSTRUMENTED": "1"} if kind == "instrumented" else {}, ""
+
+
 def build(options, directory, log):
-    directory.discard_unless_built_on(options.system, always=options.cold)
+    # Neither SwiftPM nor the compiler notices a new profile.
+    profiling, profile_checksum = profile_settings(options.kind, directory)
+    directory.discard_unless_built_on(options.system + profile_checksum, always=options.cold)
     checksum = f"{options.kind}-{directory.update_sources(CLONE)}"
     arguments = UNOPTIMIZED if options.kind == "unoptimized" else []
     output = CLONE / ".build" / options.kind
 
-    compiler = Compiler(directory, {"FILESTORE_PROGRAMS": " ".join(options.programs)}, log)
+    compiler = Compiler(directory, {"FILESTORE_PROGRAMS": " ".join(options.programs)} | profiling, log)
     compile_and_record(compiler, arguments, announce(compiler, options.kind), checksum)
     for name in options.programs:
         directory.export(name, output)
@@ -83,7 +95,7 @@ def build(options, directory, log):
 
     if options.tests:
         print("Compiling the unit tests")
-        compiler = Compiler(directory, {"FILESTORE_TEST_TARGETS": options.tests}, log)
+        compiler = Compiler(directory, {"FILESTORE_TEST_TARGETS": options.tests} | profiling, log)
         compile_and_record(compiler, [*arguments, "--product", TESTS], {}, checksum)
         directory.export(f"{TESTS}.xctest", output)
 
