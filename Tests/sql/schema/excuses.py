@@ -264,6 +264,13 @@ def owner_that_does_not_change(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def typed_table_without_usage(difference):
+    """PostgreSQL 15 checks USAGE on the type for CREATE TABLE … OF, but not for ALTER TABLE … OF (Docs/SQL/Types.md)."""
+    is_denied = difference.states == ("42501", None) and difference.ours.message.startswith("permission denied for type")
+    return is_denied and difference.step_has(r"^alter table \S+ of \S+$")
+
+
+@rule(Remedy.OMIT_STEP)
 def revocation_that_reaches_the_system_columns(difference):
     """PostgreSQL repeats a REVOKE for each column, and fails if the role's only privileges are those that columns lack, such as DELETE."""
     return difference.states == (None, "42501") and difference.step_has("^revoke") and 'for column "tableoid"' in difference.theirs.message
