@@ -27,7 +27,7 @@ struct LiteralListBinder {
 
   private let binder: Binder
   private let scope: Scope
-  /// The memory of the values that the binder has not been told about, in bytes.
+  /// The memory of the values that have not been reported to the binder, in bytes.
   private var uncountedBytes = 0
 
   /// A shorter list is bound item by item.
