@@ -39,7 +39,7 @@ package final class StatementTotals: Sendable {
   fileprivate struct State {
     /// False after an eviction or a reset.
     var isListed = true
-    /// The number of executions, which decays with each eviction.
+    /// The number of executions, which is halved each time the totals escape an eviction.
     var usage = 0.0
     var calls: UInt64 = 0
     var errors: UInt64 = 0
@@ -95,10 +95,14 @@ package struct StatementStatistics {
 
   /// Never iterated.
   private var entries: [Key: StatementTotals] = [:]
-  /// The same totals, in the order of their creation.
+  /// The same totals. New ones take the places of evicted ones.
   private var ordered: [StatementTotals] = []
+  /// The position that eviction visits next.
+  private var hand = 0
 
   package static let entriesMax = 1_000
+  /// The entries that one eviction visits.
+  private static let candidatesMax = 32
 
   package init() {}
 
@@ -111,29 +115,30 @@ package struct StatementStatistics {
   }
 
   private mutating func addEntry(_ key: Key, _ summary: StatementSummary) -> StatementTotals {
-    if entries.count >= Self.entriesMax { evict() }
     let totals = StatementTotals(summary, key: key)
+    if ordered.count < Self.entriesMax {
+      ordered.append(totals)
+    } else {
+      let evicted = exchange(&ordered[chooseVictim()], with: totals)
+      entries[evicted.key] = nil
+      evicted.state.withLock { $0.isListed = false }
+    }
     entries[key] = totals
-    ordered.append(totals)
     return totals
   }
 
-  /// Removes the least used tenth, as pg_stat_statements does, so that a flood of unique statements leaves the frequent ones.
-  private mutating func evict() {
-    let usages = ordered.map { totals in
-      totals.state.withLock { state in
-        defer { state.usage *= 0.95 }
-        return state.usage
-      }
+  /// Returns the position of the next entry that has hardly been used, or else that of the least used candidate.
+  ///
+  /// This is the generalized clock algorithm. A flood of unique statements replaces its own entries, and leaves the frequent ones.
+  private mutating func chooseVictim() -> Int {
+    var leastUsed = (position: hand, usage: Double.infinity)
+    for _ in 0..<Self.candidatesMax {
+      let position = exchange(&hand, with: (hand + 1) % ordered.count)
+      let usage = ordered[position].state.withLock { exchange(&$0.usage, with: $0.usage / 2) }
+      if usage <= 1 { return position }
+      if usage < leastUsed.usage { leastUsed = (position, usage) }
     }
-    // Older entries have decayed more, so a flood of unique statements is almost in order already.
-    let evicted = RangeSet(
-      usages.indices.sorted { usages[$0] < usages[$1] }.prefix(Self.entriesMax / 10), within: usages)
-    for totals in ordered[evicted] {
-      entries[totals.key] = nil
-      totals.state.withLock { $0.isListed = false }
-    }
-    ordered.removeSubranges(evicted)
+    return leastUsed.position
   }
 
   mutating func removeAll() {
