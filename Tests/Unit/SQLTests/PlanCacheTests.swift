@@ -119,4 +119,12 @@ import Testing
     node.run((0..<300).map { "select 1 as a\($0) \(String(repeating: " ", count: 8_000))" })
     #expect((2 << 20...4 << 20).contains(node.engine.planCacheStatistics.bytes))
   }
+
+  @Test func aFullCacheTakesOnlyStatementsThatRepeat() {
+    let padding = String(repeating: " ", count: 8_000)
+    node.run("select 1 as early")
+    node.run((0..<600).map { "select 1 as a\($0) \(padding)" })
+    #expect(plans { node.run("select 2 as early") } == 0)
+    #expect(plans { node.run((0..<10).map { "select \($0) as late \(padding)" }) } == 2)
+  }
 }

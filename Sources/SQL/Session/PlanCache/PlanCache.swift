@@ -64,7 +64,7 @@ final class SharedPlan: @unchecked Sendable {
 ///                                and choice of the values on which a plan depends
 ///
 /// The cache only saves work: a statement that finds nothing suitable parses and plans its own text. Entries are evicted by the
-/// clock algorithm.
+/// clock algorithm. A full cache takes a new shape only when it comes for the second time, so statements that never repeat evict nothing.
 ///
 /// The operators count against the pool of statements, as they would if each session had its own. They are dropped, with their plans,
 /// as soon as a statement lacks memory.
@@ -105,8 +105,10 @@ final class PlanCache: Sendable {
     }
 
     fileprivate var byteCount: Int {
-      512 + 2 * shape.count + (utility?.text.count ?? 0) * PreparedStatement.retainedBytesPerByte
+      Self.byteCount(shapeBytes: shape.count) + (utility?.text.count ?? 0) * PreparedStatement.retainedBytesPerByte
     }
+
+    fileprivate static func byteCount(shapeBytes: Int) -> Int { 512 + 2 * shapeBytes }
   }
 
   private struct State {
@@ -115,6 +117,7 @@ final class PlanCache: Sendable {
     /// The hashes of all entries, and the position that eviction visits next.
     var clock: [UInt64] = []
     var hand = 0
+    var doorkeeper = Doorkeeper()
     var statistics = PlanCacheStatistics()
     /// What has been removed, until it can be freed outside the lock.
     var removed: [SharedPlan] = []
@@ -176,6 +179,15 @@ final class PlanCache: Sendable {
       return (entry, entry.plans)
     }
     return found?.entry.shape.hasSameBytes(as: shape.bytes) == true ? found : nil
+  }
+
+  /// Returns whether a plan of this size in bytes should be added. If not, the next request for the same shape is granted.
+  func admits(_ shape: StatementShape, planBytes: Int) -> Bool {
+    let bytes = Entry.byteCount(shapeBytes: shape.bytes.count) + planBytes
+    let hash = shape.bytes.withBytes { stableHash($0) }
+    return state.withLock { state in
+      state.statistics.bytes + bytes <= capacity || state.entries[hash] != nil || state.doorkeeper.testAndSet(hash)
+    }
   }
 
   /// Adds an entry unless its shape has one, and adds a plan to that.

@@ -498,37 +498,40 @@ package final class PreparedStatement {
     let isKept =
       !plan.hasTransientValues && bytes <= Self.keptPlanBytes.base + Self.keptPlanBytes.perByte * range.count
       && session.planningScope().key.matches(scope.key)
-    if isKept {
-      let shared = share(plan, literals.template, bytes: bytes, in: scope, session)
-      planned = KeptPlan(plan, in: scope, shared: shared, isLarge: bytes > Self.lanePlanBytesMax)
-      planned?.isUntried = shared != nil
-    }
+    if isKept { keep(plan, literals.template, bytes: bytes, in: scope, session) }
     try chargePlan(session)
     return plan
   }
 
-  /// Adds a new plan to the cache, unless it cannot serve other sessions.
-  private func share(
+  /// Keeps a new plan for the next execution, and adds it to the cache if it can serve other sessions.
+  ///
+  /// A plan that the cache turns away is not kept either. A second execution then plans again, and shares its plan.
+  private func keep(
     _ plan: StatementPlan, _ template: LiteralTemplate, bytes: Int, in scope: PlanningScope, _ session: SessionState
-  )
-    -> SharedPlan?
-  {
+  ) {
     #if PLANTED_BUGS
       let isShareable = scope.isShareable || PlantedBug.uncommittedPlanShared.isPlanted
     #else
       let isShareable = scope.isShareable
     #endif
+    let isLarge = bytes > Self.lanePlanBytesMax
     let types = parameterTypes ?? []
     let declaredTypes = (description ?? plan.result) == plan.result ? declaredTypes(in: scope) : nil
     // A type that was resolved in an older catalog may lack labels or fields.
     guard let shape, isShareable, bytes <= engine.plans.planBytesMax,
       declaredTypes != nil || types.allSatisfy({ $0.definition == nil })
-    else { return nil }
+    else {
+      planned = KeptPlan(plan, in: scope, shared: nil, isLarge: isLarge)
+      return
+    }
+    let sharedBytes = 1_024 + bytes
+    guard engine.plans.admits(shape, planBytes: sharedBytes) else { return }
     plan.memory = nil
     let shared = SharedPlan(
-      plan, template, scope: scope.key, parameterTypes: types, declaredTypes: declaredTypes, byteCount: 1_024 + bytes)
+      plan, template, scope: scope.key, parameterTypes: types, declaredTypes: declaredTypes, byteCount: sharedBytes)
     engine.plans.add(entry(for: shape, session), plan: shared)
-    return shared
+    planned = KeptPlan(plan, in: scope, shared: shared, isLarge: isLarge)
+    planned?.isUntried = true
   }
 
   /// Returns the query or the modification that is planned.
