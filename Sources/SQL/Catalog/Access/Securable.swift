@@ -1,3 +1,4 @@
+import FSEncoding
 import FSSQLSyntax
 import FSSQLTypes
 
@@ -40,7 +41,7 @@ package struct Securable: Sendable {
 
   package init(_ schema: SchemaDescriptor, in database: DatabaseDescriptor) {
     kind = .schema
-    key = Self.key(schema.oid, in: database.oid) + "/schema"
+    key = Self.key(schema.oid, in: database.oid, suffix: "/schema")
     self.database = database.oid
     name = schema.name
     owner = schema.owner
@@ -51,7 +52,7 @@ package struct Securable: Sendable {
 
   package init(_ routine: RoutineDescriptor, in database: DatabaseDescriptor) {
     kind = .function
-    key = Self.key(routine.oid, in: database.oid) + "/function"
+    key = Self.key(routine.oid, in: database.oid, suffix: "/function")
     self.database = database.oid
     name = routine.name
     owner = routine.owner
@@ -73,7 +74,7 @@ package struct Securable: Sendable {
   /// An array type stands for its element type.
   package init(_ type: SQLType, in database: DatabaseDescriptor) {
     kind = .type
-    key = Self.key(type.dependency ?? type.oid, in: database.oid) + "/type"
+    key = Self.key(type.dependency ?? type.oid, in: database.oid, suffix: "/type")
     self.database = database.oid
     name = type.name
     owner = type.definition?.owner ?? Role.administratorName
@@ -104,7 +105,7 @@ package struct Securable: Sendable {
 
   private init(_ kind: SecurableKind, _ oid: OID, _ name: String, owner: String, in database: DatabaseDescriptor) {
     self.kind = kind
-    key = Self.key(oid, in: database.oid) + "/relation"
+    key = Self.key(oid, in: database.oid, suffix: "/relation")
     self.database = database.oid
     self.oid = oid
     self.name = name
@@ -126,7 +127,17 @@ package struct Securable: Sendable {
   /// Set only for default privileges. Zero means all schemas.
   package private(set) var defaultsSchema: OID?
 
-  private static func key(_ oid: OID, in database: OID) -> String { "acl/\(database)/\(oid)" }
+  /// Returns a key such as `acl/16384/2200/schema`. Each new statement needs several, so this avoids string interpolation.
+  private static func key(_ oid: OID, in database: OID, suffix: StaticString = "") -> String {
+    var bytes: [UInt8] = []
+    bytes.reserveCapacity(40)
+    bytes += "acl/".utf8
+    appendDecimalDigits(UInt64(database), to: &bytes)
+    bytes.append(UInt8(ascii: "/"))
+    appendDecimalDigits(UInt64(oid), to: &bytes)
+    suffix.withUTF8Buffer { bytes += $0 }
+    return String(decoding: bytes, as: UTF8.self)
+  }
 
   /// Whether the key has the OID of a temporary object, which each session uses for another one.
   package var isTemporary: Bool {
