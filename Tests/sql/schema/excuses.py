@@ -57,6 +57,17 @@ def obstacle_to_an_online_rewrite(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def new_primary_key_with_the_same_columns(difference):
+    """A job keeps what depends on a key if the columns stay the same. The statement that stands for the job has to drop the key."""
+    replaced = re.search(r"^alter table (\S+) drop constraint .*fs_rewrite\(.*add primary key \(([^)]*)\)", difference.step)
+    if not replaced or difference.states != (None, "2BP01"):
+        return False
+    columns = difference.ask(f"""select attname from pg_index join pg_attribute on attrelid = indrelid and attnum = any (indkey)
+        where indisprimary and indrelid = '{replaced[1]}'::regclass""")
+    return sorted(row[0] for row in columns) == sorted(replaced[2].split(", "))
+
+
+@rule(Remedy.OMIT_STEP)
 def stored_statement_that_names_the_physical_table(difference):
     """In a distributed table, `tableoid` is that of a partition."""
     tables = "|".join(distributions(difference))
@@ -775,7 +786,7 @@ def change_under_a_standard_body(difference):
 @rule(Remedy.OMIT_STEP)
 def attribute_of_a_type_in_use(difference):
     """The attributes of a composite type cannot change while an index or a stored expression depends on them (Docs/SQL/Types.md)."""
-    return refuses(difference, "depends on its fields")
+    return refuses(difference, "depends on its fields", "because an expression of")
 
 
 @rule(Remedy.OMIT_STEP)
