@@ -2,7 +2,7 @@ import FSSQLTypes
 import FSVectors
 
 /// One signature of a built-in function, operator, aggregate or window function. Operators are named by their symbols.
-package final class Function: Sendable, Equatable {
+@usableFromInline package final class Function: Sendable, Equatable {
   package typealias Scalar = @Sendable (Call) throws -> Datum
   /// Returns the next row of a set-returning function, or nil after the last.
   package typealias RowIterator = () throws -> [Datum]?
@@ -100,7 +100,7 @@ package final class Function: Sendable, Equatable {
   }
 
   /// A signature of the function table exists once. The binder makes the others for each call.
-  package static func == (a: Function, b: Function) -> Bool {
+  @usableFromInline package static func == (a: Function, b: Function) -> Bool {
     if let first = a.unchecked, let second = b.unchecked { return first == second }
     guard a !== b, a.definition != nil || a.collator != nil || a.traits.contains(.takesArray) else {
       return a === b || a.construct != nil && a.construct == b.construct

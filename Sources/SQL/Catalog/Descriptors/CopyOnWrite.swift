@@ -1,20 +1,20 @@
 /// A value on the heap that its copies share until one of them changes.
 ///
-/// Copying a struct retains every reference in it. Large descriptors are copied far more often than they are changed, so they
+/// Copying a struct retains every reference in it. Large descriptors and scans are copied far more often than they are changed, so they
 /// keep their fields here.
-struct CopyOnWrite<Value: Sendable>: @unchecked Sendable {
+@usableFromInline package struct CopyOnWrite<Value> {
   /// It is changed only while it has one reference.
-  private final class Storage {
-    var value: Value
+  @usableFromInline final class Storage {
+    @usableFromInline var value: Value
 
-    init(_ value: Value) { self.value = value }
+    @inlinable init(_ value: Value) { self.value = value }
   }
 
-  private var storage: Storage
+  @usableFromInline var storage: Storage
 
-  init(_ value: Value) { storage = Storage(value) }
+  @inlinable package init(_ value: Value) { storage = Storage(value) }
 
-  var value: Value {
+  @inlinable package var value: Value {
     _read { yield storage.value }
     _modify {
       if !isKnownUniquelyReferenced(&storage) { storage = Storage(storage.value) }
@@ -24,3 +24,5 @@ struct CopyOnWrite<Value: Sendable>: @unchecked Sendable {
 
   func sharesStorage(with other: CopyOnWrite) -> Bool { storage === other.storage }
 }
+
+extension CopyOnWrite: @unchecked Sendable where Value: Sendable {}

@@ -171,10 +171,10 @@ extension Binder {
     let name = alias?.name ?? table.name
     var scan = Scan(
       table: table, alias: name, columns: newColumns(of: table, alias: name, depth: scope.depth),
-      positions: Array(table.columns.indices),
-      keyColumn: newHiddenColumn("key", type: .bytea, depth: scope.depth),
-      rowColumn: newHiddenColumn("row", type: .bytea, depth: scope.depth),
-      versionColumn: newHiddenColumn("version", type: .int8, depth: scope.depth))
+      hidden: HiddenColumns(
+        key: newHiddenColumn("key", type: .bytea, depth: scope.depth),
+        row: newHiddenColumn("row", type: .bytea, depth: scope.depth),
+        version: newHiddenColumn("version", type: .int8, depth: scope.depth)))
     let isHierarchy = withInheritors && table.hasChildren
     if isHierarchy {
       scannedParents.append(table)

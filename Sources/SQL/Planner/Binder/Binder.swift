@@ -294,7 +294,7 @@ package final class Binder {
       throw SQLError(.statementTooComplex, "a statement can have at most \(SQLLimits.expressionSizeMax) expressions")
     }
     guard expression.height <= SQLLimits.heightMax else { throw SQLError.tooComplex }
-    nodeBytes += max(expression.arguments.count, 1) * MemoryLayout<Expression>.stride
+    nodeBytes += max(expression.arguments.count, 1) * Expression.nodeBytes
     if case .constant(let constant) = expression.operation {
       let bytes = constant.value.byteCount
       nodeBytes += bytes
@@ -324,7 +324,7 @@ package final class Binder {
 
   /// Charges the estimated size of the plan so far. Throws 53200.
   private func chargeMemory() throws {
-    let columnBytes = MemoryLayout<ColumnInfo>.stride + MemoryLayout<Projection>.stride
+    let columnBytes = MemoryLayout<ColumnInfo>.stride + MemoryLayout<Projection>.stride + Expression.nodeBytes
     try memory.resize(to: nodeBytes + columns.count * columnBytes + relationCount * Self.relationBytes)
   }
 

@@ -10,11 +10,7 @@ package final class Scope {
     /// Set for a table that has no alias.
     var schema: String?
     /// Set for a table.
-    var scan: Scan? {
-      get { scanBox?.scan }
-      set { scanBox = newValue.map(ScanBox.init) }
-    }
-    var scanBox: ScanBox?
+    var scan: Scan?
     /// For a system table: the column `tableoid`, which `*` does not include.
     var tableOID: ColumnID?
     /// While a definition is printed: the placeholders for the other system columns.
@@ -34,13 +30,6 @@ package final class Scope {
     var isJoin = false
 
     var isNullable: Bool { presence != nil }
-  }
-
-  /// Ranges are copied often, and a scan has many references.
-  final class ScanBox {
-    let scan: Scan
-
-    init(_ scan: Scan) { self.scan = scan }
   }
 
   /// A query in a WITH clause.

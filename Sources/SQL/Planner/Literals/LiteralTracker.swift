@@ -207,7 +207,7 @@ package final class LiteralTracker {
     let number = add(.folded(FixedValue(operation)), value)
     progress?.folded[first, default: []].append((operation, number))
     progress?.retainedBytes += operation.arguments.reduce(0) {
-      $0 + 2 * MemoryLayout<Expression>.stride + ($1.constant?.byteCount ?? 0)
+      $0 + 2 * Expression.nodeBytes + ($1.constant?.byteCount ?? 0)
     }
     return reference(number, like: result)
   }

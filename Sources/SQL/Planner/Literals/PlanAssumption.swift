@@ -14,7 +14,7 @@ package struct PlanAssumption {
   private let size: Int
 
   /// An estimate of what an assumption retains.
-  package var byteCount: Int { 512 + size * MemoryLayout<Expression>.stride }
+  package var byteCount: Int { 512 + size * Expression.nodeBytes }
 
   init(about operands: [Expression], accepts: @escaping ([Datum]?) -> Bool) {
     self.operands = operands.map { FixedValue($0) }

@@ -2,22 +2,25 @@ import FSSQLFunctions
 import FSSQLTypes
 
 /// A typed expression whose names are resolved and whose casts are explicit.
-package struct Expression: Equatable {
-  package struct Constant: Equatable {
+///
+/// An expression is a value. Its copies share one node until one of them changes, because planning copies expressions far more often
+/// than it creates them.
+@usableFromInline package struct Expression: Equatable {
+  @usableFromInline package struct Constant: Equatable {
     package let value: Datum
 
-    package static func == (a: Constant, b: Constant) -> Bool { a.value.isIdentical(to: b.value) }
+    @usableFromInline package static func == (a: Constant, b: Constant) -> Bool { a.value.isIdentical(to: b.value) }
   }
 
   /// Leads from a value to a part of it.
-  package enum Step: Equatable {
+  @usableFromInline package enum Step: Equatable {
     case field(position: Int)
     /// An element of an array, or a member of a `jsonb` document.
     case element(operands: Int)
     case slice(operands: Int)
   }
 
-  package enum Operation: Equatable {
+  @usableFromInline package enum Operation: Equatable {
     case constant(Constant)
     case column(ColumnID)
     /// Counted from 0.
@@ -59,33 +62,85 @@ package struct Expression: Equatable {
     case rowComparison
   }
 
-  package let operation: Operation
-  package let arguments: [Expression]
-  package let type: SQLType
-  package var modifier: Int32
+  /// A node is changed only while it has one reference.
+  @usableFromInline final class Node {
+    @usableFromInline let operation: Operation
+    @usableFromInline let arguments: [Expression]
+    @usableFromInline let type: SQLType
+    let size: Int
+    let height: Int32
+    var modifier: Int32
+    var collation: Collation?
+    var fields: [Field] = []
+    var location = -1
+    var access: ColumnTracker.Tag?
+    var literals: LiteralTracker?
+
+    init(_ operation: Operation, _ arguments: [Expression], type: SQLType, modifier: Int32) {
+      self.operation = operation
+      self.arguments = arguments
+      self.type = type
+      self.modifier = modifier
+      size = min(arguments.reduce(1) { $0 + $1.size }, 1 << 40)
+      let subqueryHeight: Int32 = if case .subquery(let subquery) = operation { subquery.height } else { 0 }
+      height = 1 + arguments.reduce(subqueryHeight) { max($0, $1.height) }
+    }
+  }
+
+  @usableFromInline var node: Node
+
+  /// The approximate memory of one node and of the reference to it, in bytes.
+  static var nodeBytes: Int { 144 }
+
+  @inlinable package var operation: Operation { node.operation }
+  @inlinable package var arguments: [Expression] { node.arguments }
+  @inlinable package var type: SQLType { node.type }
+  /// The number of nodes, counting shared ones repeatedly.
+  package var size: Int { node.size }
   /// The number of levels, including those of subqueries. It bounds the depth of every recursion over the expression.
-  let height: Int32
+  var height: Int32 { node.height }
+  package var modifier: Int32 {
+    get { node.modifier }
+    set { if newValue != node.modifier { ownNode().modifier = newValue } }
+  }
   /// The collation of a COLLATE clause. The binder applies it by choosing variants of functions, so it is ignored when
   /// expressions are compared, planned and evaluated.
-  package var collation: Collation?
+  package var collation: Collation? {
+    get { node.collation }
+    set { ownNode().collation = newValue }
+  }
   /// The fields of a record, if they are known.
-  package var fields: [Field] = []
-  var location = -1
+  package var fields: [Field] {
+    get { node.fields }
+    set { ownNode().fields = newValue }
+  }
+  var location: Int {
+    get { node.location }
+    set { if newValue != node.location { ownNode().location = newValue } }
+  }
   /// Set for a column that a table or a view offers to a query.
-  var access: ColumnTracker.Tag?
+  var access: ColumnTracker.Tag? {
+    get { node.access }
+    set { ownNode().access = newValue }
+  }
   /// Set for a parameter that stands for a literal.
-  package var literals: LiteralTracker?
-  /// The number of nodes, counting shared ones repeatedly.
-  package let size: Int
+  package var literals: LiteralTracker? {
+    get { node.literals }
+    set { ownNode().literals = newValue }
+  }
 
   package init(_ operation: Operation, _ arguments: [Expression] = [], type: SQLType, modifier: Int32 = -1) {
-    self.operation = operation
-    self.arguments = arguments
-    self.type = type
-    self.modifier = modifier
-    size = min(arguments.reduce(1) { $0 + $1.size }, 1 << 40)
-    let subqueryHeight: Int32 = if case .subquery(let subquery) = operation { subquery.height } else { 0 }
-    height = 1 + arguments.reduce(subqueryHeight) { max($0, $1.height) }
+    node = Node(operation, arguments, type: type, modifier: modifier)
+  }
+
+  /// Returns the node, after copying it if other expressions share it.
+  private mutating func ownNode() -> Node {
+    if !isKnownUniquelyReferenced(&node) {
+      let copy = with(arguments).node
+      copy.access = access
+      node = copy
+    }
+    return node
   }
 
   package init(_ value: Datum, type: SQLType, modifier: Int32 = -1) {
@@ -93,7 +148,7 @@ package struct Expression: Equatable {
   }
 
   /// While a statement is planned, literals are compared by their values, and their tracker records the outcome.
-  package static func == (a: Expression, b: Expression) -> Bool {
+  @usableFromInline package static func == (a: Expression, b: Expression) -> Bool {
     guard a.size == b.size, a.type == b.type, a.modifier == b.modifier else { return false }
     if let areIdentical = (a.literals ?? b.literals)?.haveIdenticalValues(a, b) { return areIdentical }
     return (a.operation == b.operation || a.isPlainCast && b.isPlainCast) && a.arguments == b.arguments
@@ -143,11 +198,11 @@ package struct Expression: Equatable {
   }
 
   package func with(_ arguments: [Expression]) -> Expression {
-    var copy = Expression(operation, arguments, type: type, modifier: modifier)
-    copy.fields = fields
-    copy.location = location
-    copy.collation = collation
-    copy.literals = literals
+    let copy = Expression(operation, arguments, type: type, modifier: modifier)
+    copy.node.fields = fields
+    copy.node.location = location
+    copy.node.collation = collation
+    copy.node.literals = literals
     return copy
   }
 
@@ -277,7 +332,7 @@ package struct Expression: Equatable {
 }
 
 /// A query within an expression.
-package final class Subquery: Equatable {
+@usableFromInline package final class Subquery: Equatable {
   package enum Kind: Equatable { case exists, scalar, array, any, all }
 
   package let kind: Kind
@@ -306,5 +361,5 @@ package final class Subquery: Equatable {
     height = plan.height
   }
 
-  package static func == (a: Subquery, b: Subquery) -> Bool { a === b }
+  @usableFromInline package static func == (a: Subquery, b: Subquery) -> Bool { a === b }
 }

@@ -394,4 +394,4 @@ extension OID {
 
 /// Identifies a column within one statement. Every scan, projection and aggregate has its own, so a reference to an outer
 /// query is simply a column that the inner plan does not produce.
-package typealias ColumnID = Int
+@usableFromInline package typealias ColumnID = Int
