@@ -12,6 +12,8 @@ package protocol FunctionContext: TypeContext {
   var clockTime: Int64 { get }
   /// The session's share of the node's memory for statements.
   var memory: MemoryAccount { get }
+  /// The implementation of regular expressions for the code that is running.
+  var patternVersion: PatternVersion { get }
   var regularExpressions: RegularExpressionCache { get }
   var parsedArguments: ParsedArguments { get }
 

@@ -9,6 +9,7 @@ import Testing
 
 /// The context of functions that depend only on their arguments.
 private final class PlainContext: FunctionContext {
+  let patternVersion = PatternVersion.automaton
   let timeZone: SQLTimeZone
   let parsedArguments = ParsedArguments()
   let dateTimeStyle = DateTimeStyle.standard

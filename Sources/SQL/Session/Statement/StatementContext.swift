@@ -101,6 +101,7 @@ extension StatementContext: FunctionContext {
   package var transactionTime: Int64 { session.transactionTime }
   package var statementTime: Int64 { timer.startTime }
   package var clockTime: Int64 { node.clockTime }
+  package var patternVersion: PatternVersion { clusterVersion >= .fourth ? .automaton : .pcre2 }
   package var regularExpressions: RegularExpressionCache { session.regularExpressions }
   package var parsedArguments: ParsedArguments { session.parsedArguments }
 
