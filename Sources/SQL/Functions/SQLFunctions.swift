@@ -14,7 +14,7 @@
 // - Families/: one file for each family of functions. Aggregates/: collections, ordered sets, regression, and parts for
 //   users' aggregates.
 // - Kernels/: versions of the most common functions and casts that compute a whole batch of typed values.
-// - Patterns/: LIKE, SIMILAR TO, and regular expressions, which are translated for PCRE2.
+// - Patterns/: LIKE, SIMILAR TO, and regular expressions. `AutomatonMatcher` has an overview of those.
 // - TextSearch/: the parser, dictionaries, matching, ranking and headlines. Extensions/: the code of the built-in extensions.
 // - Templates/: the templates of `to_char`, `to_date`, `to_timestamp` and `to_number`.
 // - JSON/: the functions on `json` and `jsonb`. JSONPath/: the evaluation of `jsonpath`.

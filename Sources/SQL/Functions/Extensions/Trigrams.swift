@@ -44,7 +44,7 @@ package struct Trigrams {
       try context.checkInterruptOccasionally()
       let isSpecial = isPattern && !isEscaped
       isEscaped = isSpecial && scalar == "\\"
-      if scalar.isAlphanumeric, scalar.isASCII || letters == .unicode {
+      if scalar.isAlphanumeric, scalar.isASCII || letters != .ascii {
         word.append(scalar)
       } else if !isEscaped {
         // The word may continue within a wildcard, so that side gets no spaces.

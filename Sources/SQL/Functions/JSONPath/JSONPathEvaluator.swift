@@ -259,10 +259,11 @@ struct JSONPathEvaluator: JSONPathResults {
           start.string.flatMap { whole.string?.starts(with: $0) }
         }
       case .matches(let operand, let pattern, let flags):
-        let compiled = try context.regularExpressions.expression(pattern, flags: Self.options(flags), context.letters)
+        let compiled = try context.regularExpressions.expression(
+          pattern, flags: Self.options(flags), context.letters, context)
         return try withItems(of: operand, scope) { (items: [Item]) -> Bool? in
           try anyOf(items) { (item: Item) -> Bool? in
-            try item.string.map { try compiled.match($0[...], context) != nil }
+            try item.string.map { try compiled.isFound(in: $0, context) }
           }
         }
       }
@@ -272,7 +273,7 @@ struct JSONPathEvaluator: JSONPathResults {
   /// Translates the flags of XQuery, where `s` lets a period match a newline and `m` anchors at lines, to those of SQL.
   private static func options(_ flags: String) -> String {
     let lines = flags.contains("s") ? (flags.contains("m") ? "w" : "s") : (flags.contains("m") ? "n" : "p")
-    return lines + flags.filter { $0 == "i" || $0 == "q" }
+    return (flags.contains("q") ? "q" : lines) + (flags.contains("i") ? "i" : "")
   }
 
   private func anyPair(

@@ -39,15 +39,16 @@ extension FunctionTable {
       }
       for (suffix, flags) in [("", ""), ("*", "i")] {
         add(prefix + "~" + suffix, [type, .text], .bool) { call in
-          let pattern = try call.context.regularExpressions.expression(call[1].bytes, flags: flags, call.letters)
-          return .bool(try (pattern.match(call[0].bytes[...], call.context) != nil) == wanted)
+          let pattern = try call.context.regularExpressions.expression(
+            call[1].bytes, flags: flags, call.letters, call.context)
+          return .bool(try pattern.isFound(in: call[0].bytes, call.context) == wanted)
         }
       }
     }
   }
 
   private mutating func addRegularExpressionFunctions() {
-    @Sendable func groups(_ match: RegularExpression.Match, _ call: Call) throws -> [Datum] {
+    @Sendable func groups(_ match: PatternMatch, _ call: Call) throws -> [Datum] {
       let ranges = match.captures
       try SQLLimits.checkLength(ranges.reduce(0) { $0 + ($1?.count ?? 0) })
       return ranges.map { $0.map { .bytes(Array(call[0].bytes[$0])) } ?? .null }
@@ -56,7 +57,7 @@ extension FunctionTable {
       var parts = [Datum]()
       var start = 0
       let text = call[0].bytes
-      for match in try call.matches(flags: 2, countMax: .max)
+      for match in try call.matches(flags: 2, countMax: .max, withGroups: false)
       where match.range.lowerBound < text.count && match.range.upperBound > start {
         parts.append(.bytes(Array(text[start..<match.range.lowerBound])))
         start = match.range.upperBound
@@ -67,7 +68,9 @@ extension FunctionTable {
     add("substring", [.text, .text], .text) { call in
       try call.matches(flags: 2).first.map { try groups($0, call)[0] } ?? .null
     }
-    add("regexp_like", three, .bool, optional: 1) { .bool(try !$0.matches(flags: 2).isEmpty) }
+    add("regexp_like", three, .bool, optional: 1) {
+      .bool(try $0.pattern(flags: 2).isFound(in: $0[0].bytes, $0.context))
+    }
     add("regexp_match", three, .textArray, optional: 1) { call in
       try call.matches(flags: 2).first.map { .list(try groups($0, call), of: .text) } ?? .null
     }
@@ -88,12 +91,13 @@ extension FunctionTable {
       let number = try call.parameter("n", at: 3, atLeast: 1)
       let start = try call.parameter("start", at: 2, atLeast: 1)
       let group = try call.parameter("subexpr", at: flags + 1, atLeast: 0)
-      let matches = try call.matches(flags: flags, start: start, countMax: number)
+      let matches = try call.matches(flags: flags, start: start, countMax: number, withGroups: group > 0)
       guard matches.count == number, let match = matches.last else { return nil }
       return group == 0 ? match.range : match.captures.element(wrapping: group - 1) ?? nil
     }
     add("regexp_count", [.text, .text, .int4, .text], .int4, optional: 2) {
-      .integer(try $0.matches(flags: 3, start: $0.parameter("start", at: 2, atLeast: 1), countMax: .max).count)
+      let start = try $0.parameter("start", at: 2, atLeast: 1)
+      return .integer(try $0.matches(flags: 3, start: start, countMax: .max, withGroups: false).count)
     }
     add("regexp_substr", [.text, .text, .int4, .int4, .text, .int4], .text, optional: 4) { call in
       try find(call, flags: 4).map { .bytes(Array(call[0].bytes[$0])) } ?? .null
@@ -106,7 +110,7 @@ extension FunctionTable {
   }
 
   private mutating func addReplacements() {
-    @Sendable func replace(_ matches: ArraySlice<RegularExpression.Match>, _ call: Call) throws -> Datum {
+    @Sendable func replace(_ matches: ArraySlice<PatternMatch>, _ call: Call) throws -> Datum {
       var out: [UInt8] = []
       var start = 0
       for match in matches {
@@ -118,13 +122,17 @@ extension FunctionTable {
       return try .checked(out + call[0].bytes[start...])
     }
     add("regexp_replace", [.text, .text, .text, .text], .text, optional: 1) {
-      try replace($0.matches(flags: 3, allowsGlobal: true, countMax: $0.isGlobal(flags: 3) ? .max : 1)[...], $0)
+      let countMax = $0.isGlobal(flags: 3) ? Int.max : 1
+      return try replace(
+        $0.matches(flags: 3, allowsGlobal: true, countMax: countMax, withGroups: $0.replacesGroups)[...], $0)
     }
     add("regexp_replace", [.text, .text, .text, .int4, .int4, .text], .text, optional: 2) { call in
       let start = try call.parameter("start", at: 3, atLeast: 1)
       // The number 0 stands for all matches.
       let number = try call.optional(4) == nil ? 1 : call.parameter("n", at: 4, atLeast: 0)
-      let matches = try call.matches(flags: 5, allowsGlobal: true, start: start, countMax: number == 0 ? .max : number)
+      let matches = try call.matches(
+        flags: 5, allowsGlobal: true, start: start, countMax: number == 0 ? .max : number,
+        withGroups: call.replacesGroups)
       return try replace(matches.dropFirst(max(number - 1, 0)), call)
     }
   }
@@ -133,18 +141,27 @@ extension FunctionTable {
 extension Call {
   fileprivate func isGlobal(flags position: Int) -> Bool { optional(position)?.bytes.contains { $0.is("g") } ?? false }
 
-  /// Returns the matches of the second argument in the first. `start` counts characters from 1.
-  fileprivate func matches(flags position: Int, allowsGlobal: Bool = false, start: Int = 1, countMax: Int = 1) throws
-    -> [RegularExpression.Match]
-  {
+  /// Whether the replacement in the third argument can refer to groups.
+  fileprivate var replacesGroups: Bool { self[2].bytes.contains { $0.is("\\") } }
+
+  /// Compiles the second argument.
+  fileprivate func pattern(flags position: Int, allowsGlobal: Bool = false) throws -> any RegularExpression {
     guard allowsGlobal || !isGlobal(flags: position) else {
       throw SQLError.invalidParameter("this function does not support the \"global\" option")
     }
-    let pattern = try context.regularExpressions.expression(
-      self[1].bytes, flags: optional(position)?.string ?? "", letters)
+    return try context.regularExpressions.expression(
+      self[1].bytes, flags: optional(position)?.string ?? "", letters, context)
+  }
+
+  /// Returns the matches of the second argument in the first. `start` counts characters from 1.
+  fileprivate func matches(
+    flags position: Int, allowsGlobal: Bool = false, start: Int = 1, countMax: Int = 1, withGroups: Bool = true
+  ) throws -> [PatternMatch] {
+    let pattern = try pattern(flags: position, allowsGlobal: allowsGlobal)
     let text = self[0].bytes
     guard start == 1 || start - 1 <= text.characterCount else { return [] }
-    return try pattern.matches(text, from: text.offset(ofCharacter: start - 1), countMax: countMax, context)
+    return try pattern.matches(
+      in: text, from: text.offset(ofCharacter: start - 1), countMax: countMax, withGroups: withGroups, context)
   }
 
   /// Returns an integer argument, or its least value if it was omitted. Throws 22023 if it is out of range.

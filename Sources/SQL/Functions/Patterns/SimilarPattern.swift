@@ -53,15 +53,24 @@ struct SimilarPattern {
 
   /// Returns the text that the middle part matches, or nil if the pattern does not match all of the text.
   ///
-  /// The first part takes as little as possible, and then the middle part as much as possible. PCRE2 cannot express that
-  /// preference for a whole group, so this tries the positions of the two boundaries in that order.
+  /// The first part takes as little as possible, and then the middle part as much as possible.
   func substring(of text: [UInt8], _ letters: Letters, _ context: any FunctionContext) throws -> [UInt8]? {
-    func compiled(_ parts: some Sequence<String>) throws -> RegularExpression {
-      try context.regularExpressions.expression(Array(("^" + parts.map { "(?:\($0))" }.joined() + "$").utf8), letters)
+    guard context.patternVersion != .pcre2 else { return try substringByTrial(of: text, letters, context) }
+    let matches = try context.regularExpressions.expression(regularExpression, letters, context)
+      .matches(in: text, from: 0, countMax: 1, withGroups: true, context)
+    return matches.first?.captures[0].map { Array(text[$0]) }
+  }
+
+  /// PCRE2 cannot express a preference for a whole group, so this tries the positions of the two boundaries in order.
+  private func substringByTrial(of text: [UInt8], _ letters: Letters, _ context: any FunctionContext) throws -> [UInt8]?
+  {
+    func compiled(_ parts: some Sequence<String>) throws -> any RegularExpression {
+      try context.regularExpressions.expression(
+        Array(("^" + parts.map { "(?:\($0))" }.joined() + "$").utf8), letters, context)
     }
-    func matches(_ expression: RegularExpression, _ part: ArraySlice<UInt8>) throws -> Bool {
+    func matches(_ expression: any RegularExpression, _ part: ArraySlice<UInt8>) throws -> Bool {
       try context.checkInterruptOccasionally()
-      return try expression.match(part, context) != nil
+      return try expression.isFound(in: Array(part), context)
     }
     guard try matches(compiled(parts), text[...]) else { return nil }
     guard parts.count > 1 else { return text }

@@ -17,7 +17,7 @@ struct TokenPatterns {
     self.text = text
     classes = text.map { $0.isLetter ? .asciiLetter : $0.isDigit ? .digit : $0 < 0x80 ? .other : .letter }
     classes.append(.other)
-    guard letters == .unicode, classes.contains(.letter) else { return }
+    guard letters != .ascii, classes.contains(.letter) else { return }
     var offset = 0
     for scalar in String(verbatim: text).unicodeScalars {
       let end = min(offset + UTF8.width(scalar), text.count)

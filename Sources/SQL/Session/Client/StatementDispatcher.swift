@@ -524,6 +524,7 @@ final class StatementDispatcher {
       try set(nil, nil, isLocal: false)
       statements.removeNamed()
       session.routines.discardBodies()
+      session.regularExpressions.removeAll()
       try session.cursors.close(nil)
       try session.advisoryLocks.releaseAll()
       try session.notifications.run(.unlisten(channel: nil), in: session.openTransaction())

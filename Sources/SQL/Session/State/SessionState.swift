@@ -46,7 +46,7 @@ package final class SessionState: CatalogContext {
   /// The timestamp of the last commit that has locked or written rows.
   package internal(set) var lastCommit: Timestamp?
 
-  private(set) lazy var regularExpressions = RegularExpressionCache(memory)
+  private(set) lazy var regularExpressions = RegularExpressionCache()
   private(set) lazy var leafSelector = LeafSelector()
   private(set) lazy var parsedArguments = ParsedArguments()
   package private(set) lazy var textSearch = TextSearchCache()

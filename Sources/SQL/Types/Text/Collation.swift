@@ -48,7 +48,9 @@ package struct Collation: Codable, Hashable, Sendable {
 
 /// The characters that count as letters and have a case, which is what `LC_CTYPE` decides.
 package enum Letters: CaseIterable, Sendable {
-  case ascii, unicode
+  case ascii
+  /// Those of Unicode. The two differ only in the character classes of regular expressions, which are the C library's or ICU's.
+  case unicode, icu
 
   package func lowercased(_ text: [UInt8]) -> [UInt8] { self == .ascii ? text.lowercasedASCII : text.lowercasedText }
 
@@ -72,7 +74,7 @@ package enum Letters: CaseIterable, Sendable {
     return [UInt8](scalars: scalars)
   }
 
-  private func covers(_ scalar: Unicode.Scalar) -> Bool { self == .unicode || scalar.isASCII }
+  private func covers(_ scalar: Unicode.Scalar) -> Bool { self != .ascii || scalar.isASCII }
   private func lowercased(_ scalar: Unicode.Scalar) -> Unicode.Scalar { covers(scalar) ? scalar.lowercased : scalar }
   private func uppercased(_ scalar: Unicode.Scalar) -> Unicode.Scalar { covers(scalar) ? scalar.uppercased : scalar }
 }
@@ -96,7 +98,7 @@ package struct TextLocale: Codable, Hashable, Sendable {
 
   package static let unicode = "C.UTF-8"
 
-  package var letters: Letters { icu == nil && (ctype == "C" || ctype == "POSIX") ? .ascii : .unicode }
+  package var letters: Letters { icu != nil ? .icu : ctype == "C" || ctype == "POSIX" ? .ascii : .unicode }
 
   /// The locale of ICU by which text sorts. Nil if it sorts by code point.
   package var order: String? { icu ?? Self.languageTag(of: collate) }

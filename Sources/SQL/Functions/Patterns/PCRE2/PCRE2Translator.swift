@@ -6,7 +6,7 @@ import FSSQLTypes
 ///
 /// The output has a callout at the start of each branch and after each quantifier. Those are the only places to which the matcher
 /// backtracks, so it does at most linear work between two callouts, and a callout can end the match.
-struct RegularExpressionTranslator {
+struct PCRE2Translator {
   struct Options {
     var letters: Letters
     var ignoresCase = false
@@ -328,7 +328,7 @@ struct RegularExpressionTranslator {
       }
       appendOtherCases(of: first...last)
       if last > 0xFF { wideItems += 1 }
-      if options.ignoresCase, options.letters == .unicode { foldedCount += Int(last - first) }
+      if options.ignoresCase, options.letters != .ascii { foldedCount += Int(last - first) }
       guard foldedCount <= Self.foldedCountMax else { throw Self.tooComplex }
     } while !take("]")
     wideItemsMax = max(wideItemsMax, wideItems)
