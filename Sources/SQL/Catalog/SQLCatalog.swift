@@ -17,6 +17,7 @@
 // - Changes/: what a statement has written, as the other features and the validator see it.
 // - Validation/: the rules that descriptors must satisfy together, and the search for those that a statement has broken
 //   (Docs/Decisions/0291).
+// - ForeignKeys/: which values of a referencing column equal which values of the referenced one.
 // - Partitions/: the keys and bounds of partitioned tables, and the search for the partitions that hold a key.
 // - Rewrites/: the new storage of an online rewrite, and the storage that it has replaced.
 // - Access/: roles, password verifiers, privileges, the policy that holds them, and audit records. The server uses them too.

@@ -35,9 +35,8 @@ struct ForeignKeyValidation {
       index.expressions.isEmpty, index.columns.map({ $0.id }).sorted() == key.parentColumns.sorted()
     else { return add(.referencedIndex, "which lacks the unique index of the key") }
     for (own, other) in zip(key.columns.map(table.column), key.parentColumns.map(parent.column))
-    where !Cast.preservesValues(from: own.type, to: other.type) && !Cast.preservesValues(from: other.type, to: own.type)
-    {
-      add(.referencedTypes, "whose column \"\(other.name)\" has another representation than \"\(own.name)\"")
+    where ColumnComparison(child: own, parent: other) == nil {
+      add(.referencedTypes, "whose column \"\(other.name)\" cannot be compared with \"\(own.name)\"")
     }
   }
 }

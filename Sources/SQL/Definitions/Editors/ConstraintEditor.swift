@@ -193,9 +193,34 @@ struct ConstraintEditor {
       columns: columns,
       parent: parent.oid, parentColumns: parentColumns, parentIndex: index.oid, options: options,
       isValidated: isValidated)
-    try key.checkTypes(from: child, to: parent)
+    try checkTypes(of: key, from: child, to: parent)
     try editor.updateTable(oid) { $0.foreignKeys.append(key) }
     return key
+  }
+
+  /// Checks that a key may be declared between its columns, as they are new or have new types. Throws 42804, 0A000 or 55000.
+  func checkTypes(of key: ForeignKeyDescriptor, from child: TableDescriptor, to parent: TableDescriptor) throws {
+    var needsVersion: String?
+    for (own, other) in zip(key.columns.map(child.column), key.parentColumns.map(parent.column)) {
+      let (from, to) = (own.type, other.type)
+      // PostgreSQL's operators for enums take no domain.
+      guard ColumnComparison(child: own, parent: other) != nil, !(from.isEnum && (from.isDomain || to.isDomain)) else {
+        let casts = editor.names.catalog.operatorsAndCasts.compactMap { $0.operation }
+        let types: [OID] = [from.base.oid, to.indexedType.oid]
+        guard casts.contains(where: { $0.castContext == .implicit && $0.typeOIDs == types }) else {
+          throw key.incompatibility(of: own, with: other)
+        }
+        throw SQLError.unsupported(
+          "a foreign key that needs a user-defined cast",
+          hint: "Give column \"\(own.name)\" the type \(to.displayName).")
+      }
+      // Release 1.2 looks a value up as it is, and cannot search for arrays.
+      let hasOneRepresentation = Cast.preservesValues(from: from, to: to) || Cast.preservesValues(from: to, to: from)
+      if !hasOneRepresentation || from.element != nil {
+        needsVersion = "a foreign key from type \(from.displayName) to type \(to.displayName)"
+      }
+    }
+    if let needsVersion { try editor.node.require(.fourth, for: needsVersion) }
   }
 
   private func assignedPositions(of syntax: Syntax.ForeignKey, in table: TableDescriptor) throws -> [Int]? {
@@ -235,7 +260,7 @@ struct ConstraintEditor {
         let key = table.foreignKeys[position]
         guard let parent = editor.names.catalog.table(key.parent) else { throw SQLError.droppedConcurrently }
         // An earlier action of the statement may have changed a type, which is otherwise checked only at its end.
-        try key.checkTypes(from: table, to: parent)
+        _ = try KeyComparison(key, from: table, to: parent)
         try editor.rebuilder.validate(key, of: table)
       } else {
         throw Self.wrongKind(name, in: table, "a foreign key or check")
@@ -273,24 +298,5 @@ extension IndexDescriptor {
   /// Whether both are keys that are checked at the same time.
   fileprivate func hasTiming(of other: IndexDescriptor) -> Bool {
     isDeclaredUnique && other.isDeclaredUnique && conflicts?.isInitiallyDeferred == other.conflicts?.isInitiallyDeferred
-  }
-}
-
-extension ForeignKeyDescriptor {
-  /// Both sides must have the same representation, so that a value of one can be looked up in the other's index.
-  func checkTypes(from child: TableDescriptor, to parent: TableDescriptor) throws {
-    for (own, other) in zip(columns.map(child.column), parentColumns.map(parent.column)) {
-      let from = own.type
-      let to = other.type
-      guard
-        from.element != nil || !Cast.preservesValues(from: from, to: to) && !Cast.preservesValues(from: to, to: from)
-      else { continue }
-      throw SQLError(
-        Cast.isAllowed(from: from, to: to, in: .implicit) ? .featureNotSupported : .datatypeMismatch,
-        "foreign key constraint \"\(name)\" cannot be implemented",
-        detail:
-          "Key columns \"\(own.name)\" and \"\(other.name)\" are of incompatible types: \(from.displayName) and \(to.displayName)."
-      )
-    }
   }
 }

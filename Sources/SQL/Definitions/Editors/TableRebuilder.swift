@@ -74,7 +74,8 @@ struct TableRebuilder {
       own.columns = try leaf.columnIDs(key.columns, of: table)
       let reference = try Reference(own, of: leaf, session)
       let positions = own.columns.map(leaf.position(ofColumn:))
-      try copier(from: leaf).forEachBatch(positions: positions) { rows in
+      let skipsRepeats = !own.mayDistinguishEqualValues(of: leaf)
+      try copier(from: leaf).forEachBatch(positions: positions, skipsRepeats: skipsRepeats) { rows in
         let values = rows.compactMap { own.values(in: $0, of: leaf) }
         // At read committed, writers may run meanwhile, and only the snapshot shows both tables at one time.
         let storage = session.transaction.storage

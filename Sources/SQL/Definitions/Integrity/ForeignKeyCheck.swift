@@ -10,15 +10,20 @@ import FSTables
 ///
 /// Every method can throw `Rule.Failure`.
 final class ForeignKeyCheck {
+  private typealias Child = (values: [Datum], row: KeyedRow)
+
   private let key: ForeignKeyDescriptor
   private let rule: Rule
   private let layout: TableLayout
   private let parent: TableDescriptor
+  private let comparison: KeyComparison
+  /// The offsets from UTC in seconds, which are multiples of a quarter of an hour. The one that has last found a parent comes first.
+  private var offsets: [Int] = Array(stride(from: -12 * 3_600, through: 14 * 3_600, by: 900))
   /// Set if the referenced table is partitioned.
   private let partitions: ReferencedPartitions?
   /// By the OID of the referenced table or leaf. Never iterated.
   private var references: [OID: Reference] = [:]
-  private var pending: [(values: [Datum], row: KeyedRow)] = []
+  private var pending: [Child] = []
   private let names: TableNames
   private let session: CheckSession
   private var catalog: CatalogSnapshot { session.transaction.catalog }
@@ -31,6 +36,7 @@ final class ForeignKeyCheck {
       else { throw SQLError.invalidCatalog }
       return parent
     }
+    comparison = try rule.attempt { try KeyComparison(key, from: layout.table, to: parent) }
     self.key = key
     self.rule = rule
     self.layout = layout
@@ -52,35 +58,51 @@ final class ForeignKeyCheck {
   }
 
   func lookUpParents(_ report: inout CheckReport) throws {
-    let rows = exchange(&pending, with: [])
-    guard !rows.isEmpty else { return }
-    let missing = try rule.attempt { try missingParents(among: rows.map { $0.values }) }
-    guard !missing.isEmpty else { return }
-    for (values, row) in rows where missing.contains(values) { add(orphan: row, values, to: &report) }
+    var rows = try orphans(among: exchange(&pending, with: []), in: session.statement.timeZone)
+    // A row was valid in the time zone of the session that wrote it, which is unknown.
+    for offset in comparison.dependsOnTimeZone ? offsets : [] where !rows.isEmpty {
+      let rest = try orphans(among: rows, in: SQLTimeZone(offset: offset))
+      guard rest.count < rows.count else { continue }
+      rows = rest
+      offsets = [offset] + offsets.filter { $0 != offset }
+      let message =
+        "Some rows satisfy the \(rule.name) only in a time zone other than \(session.statement.timeZone.name)."
+      report.add(IntegrityNote(.unstable, message))
+    }
+    for (values, row) in rows { add(orphan: row, values, to: &report) }
   }
 
-  /// The result is never iterated.
-  private func missingParents(among list: [[Datum]]) throws -> Set<[Datum]> {
-    guard let partitions else { return Set(try missingParents(among: list, in: parent)) }
-    var missing: Set<[Datum]> = []
+  private func orphans(among rows: [Child], in zone: SQLTimeZone) throws -> [Child] {
+    guard !rows.isEmpty else { return [] }
+    let areOrphans = try rule.attempt {
+      try comparison.findOrphans(among: rows.map { $0.values }, in: zone, session.statement) {
+        try absentParents(among: $0)
+      }
+    }
+    return rows.indices.filter { areOrphans[$0] }.map { rows[$0] }
+  }
+
+  private func absentParents(among list: [[Datum]]) throws -> [[Datum]] {
+    guard let partitions else { return try absentParents(among: list, in: parent) }
+    var missing: [[Datum]] = []
     var leaves: [TableDescriptor] = []
     var groups: [OID: [[Datum]]] = [:]
     for values in list {
       guard let leaf = try partitions.leaf(for: values, in: catalog) else {
-        missing.insert(values)
+        missing.append(values)
         continue
       }
       if groups[leaf.oid] == nil { leaves.append(leaf) }
       groups[leaf.oid, default: []].append(values)
     }
-    for leaf in leaves { missing.formUnion(try missingParents(among: groups[leaf.oid] ?? [], in: leaf)) }
+    for leaf in leaves { missing += try absentParents(among: groups[leaf.oid] ?? [], in: leaf) }
     return missing
   }
 
-  private func missingParents(among list: [[Datum]], in table: TableDescriptor) throws -> [[Datum]] {
+  private func absentParents(among list: [[Datum]], in table: TableDescriptor) throws -> [[Datum]] {
     let reference = try references[table.oid] ?? makeReference(to: table)
     references[table.oid] = reference
-    return try reference.missingParents(among: list) { try session.transaction.storage.get($0) }
+    return try reference.absentParents(among: list) { try session.transaction.storage.get($0) }
   }
 
   private func makeReference(to table: TableDescriptor) throws -> Reference {

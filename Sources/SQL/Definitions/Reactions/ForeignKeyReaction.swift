@@ -31,7 +31,7 @@ struct ForeignKeyReaction: CatalogReaction {
     guard !editor.isOnlineRewrite else { return }
     for (parent, update) in referenceUpdates(after: change) { try apply(update, to: parent) }
     var validated: Set<OID> = []
-    for recheck in rechecks(after: change) { try run(recheck, validated: &validated) }
+    for recheck in rechecks(after: change) { try run(recheck, after: change, validated: &validated) }
   }
 
   // MARK: - Referenced tables
@@ -113,17 +113,31 @@ struct ForeignKeyReaction: CatalogReaction {
     return found.filter { seen.insert($0).inserted }
   }
 
-  /// Throws 42804, 0A000 or 23503.
-  private func run(_ recheck: Recheck, validated: inout Set<OID>) throws {
+  /// Throws 42804, 0A000, 55000 or 23503.
+  private func run(_ recheck: Recheck, after change: CatalogChange, validated: inout Set<OID>) throws {
     guard !validated.contains(recheck.key) else { return }
     let locker = editor.locking(recheck.changesType ? .exclusive : .againstWriters)
     let table = try locker.lockTable(recheck.table)
     try locker.hierarchy.lockPartitions(below: table.oid)
     guard let key = table.foreignKeys.first(where: { $0.oid == recheck.key }) else { return }
-    try key.checkTypes(from: table, to: locker.lockTable(key.parent))
-    guard recheck.readsRows, key.isValidated else { return }
+    let parent = try locker.lockTable(key.parent)
+    if recheck.changesType { try ConstraintEditor(locker).checkTypes(of: key, from: table, to: parent) }
+    guard key.isValidated, try recheck.readsRows || losesMatches(key, from: table, to: parent, in: change) else {
+      return
+    }
     try ConstraintEditor(locker).validate(key, of: table.oid)
     validated.insert(key.oid)
+  }
+
+  /// Whether new types can separate two rows although their values have stayed the same.
+  private func losesMatches(
+    _ key: ForeignKeyDescriptor, from child: TableDescriptor, to parent: TableDescriptor, in change: CatalogChange
+  ) throws -> Bool {
+    func old(_ table: TableDescriptor) -> TableDescriptor { change.tables.first { $0.oid == table.oid }?.old ?? table }
+    guard let oldKey = old(child).foreignKeys.first(where: { $0.oid == key.oid }),
+      let earlier = try? KeyComparison(oldKey, from: old(child), to: old(parent))
+    else { return false }
+    return try !KeyComparison(key, from: child, to: parent).keepsMatches(of: earlier)
   }
 }
 

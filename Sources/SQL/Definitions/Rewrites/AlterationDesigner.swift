@@ -279,13 +279,21 @@ struct AlterationDesigner {
       guard let parent = catalog.table(key.parent) else { throw SQLError.invalidCatalog }
       let from = byOID[child.oid] ?? Altered(old: child, new: child)
       let to = byOID[parent.oid] ?? Altered(old: parent, new: parent)
-      guard
-        key.columns.contains(where: from.recomputed.contains)
-          || key.parentColumns.contains(where: to.recomputed.contains)
-      else {
-        try design.checking(child) { try key.checkTypes(from: from.new, to: to.new) }
-        return
+      let before: [SQLType] =
+        key.columns.map { from.old.column($0).type } + key.parentColumns.map { to.old.column($0).type }
+      let after: [SQLType] =
+        key.columns.map { from.new.column($0).type } + key.parentColumns.map { to.new.column($0).type }
+      var keepsMatches =
+        !key.columns.contains(where: from.recomputed.contains)
+        && !key.parentColumns.contains(where: to.recomputed.contains)
+      if keepsMatches, !before.isIdentical(to: after) {
+        try design.checking(child) {
+          try ConstraintEditor(design.editor).checkTypes(of: key, from: from.new, to: to.new)
+          let earlier = try KeyComparison(key, from: from.old, to: to.old)
+          keepsMatches = try KeyComparison(key, from: from.new, to: to.new).keepsMatches(of: earlier)
+        }
       }
+      guard !keepsMatches else { return }
       design.reject(
         child, "the conversion can change the values of foreign key \"\(key.name)\" of table \"\(child.name)\"",
         advice: "Drop the foreign key, and add it again afterwards with NOT VALID and VALIDATE CONSTRAINT.")

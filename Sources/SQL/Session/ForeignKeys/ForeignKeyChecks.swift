@@ -116,7 +116,9 @@ package final class ForeignKeyChecks {
       if key.options.matchesFull { try notePartlyNull(in: changes, by: key, of: table) }
       var values = newReferences(in: changes, by: key, of: table)
       guard !values.isEmpty else { continue }
-      if changes.count > 1 { values.removeAll { !notedReferences[key.oid, default: []].insert($0).inserted } }
+      if changes.count > 1, !key.mayDistinguishEqualValues(of: table) {
+        values.removeAll { !notedReferences[key.oid, default: []].insert($0).inserted }
+      }
       try note(
         Event(
           key: key.oid, child: table.oid, kind: .referenced, isImmediate: false, options: key.options, values: values))
@@ -215,14 +217,29 @@ package final class ForeignKeyChecks {
           let position = table.position(ofColumn: column)
           return old[position] != new[position]
         }
+        var isNew = key.columns.contains(where: differs)
+        // Checking an equal reference again is harmless, unless the key has not been validated.
+        if isNew ? !key.isValidated : key.mayDistinguishEqualValues(of: table) {
+          isNew = !isSameReference(values, as: old, by: key, of: table)
+        }
         // A concurrent action would miss a row whose primary key changes, so that counts as a new reference.
-        guard
-          key.columns.contains(where: differs) || table.primaryKey?.columns.contains(where: { differs($0.id) }) == true
-        else { continue }
+        guard isNew || table.primaryKey?.columns.contains(where: { differs($0.id) }) == true else { continue }
       }
       list.append(values)
     }
     return list
+  }
+
+  /// Compares as the key does, which can differ from the equality of the referencing columns.
+  @inline(never) private func isSameReference(
+    _ values: [Datum], as oldRow: [Datum], by key: ForeignKeyDescriptor, of table: TableDescriptor
+  ) -> Bool {
+    guard let old = key.values(in: oldRow, of: table) else { return false }
+    if old.elementsEqual(values, by: { $0.isIdentical(to: $1) }) { return true }
+    guard let parent = session.transaction.catalog.table(key.parent),
+      let comparison = try? KeyComparison(key, from: table, to: parent)
+    else { return false }
+    return comparison.areEqual(old, values, session.statement)
   }
 
   func note(_ new: consuming Event) throws {
@@ -300,7 +317,9 @@ package final class ForeignKeyChecks {
       guard !isDeferred(event) else { continue }
       let start = prefetch.parents.count
       add(event, to: &prefetch)
-      if prefetch.owners == nil, prefetch.parents.count == start + values.count, isOwning(key, of: table) {
+      if prefetch.owners == nil, prefetch.parents.count == start + values.count, isOwning(key, of: table),
+        cachedReference(for: event)?.comparison.followsChildEquality == true
+      {
         prefetch.owners = start..<prefetch.parents.count
       }
     }

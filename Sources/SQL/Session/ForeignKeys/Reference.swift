@@ -13,26 +13,13 @@ import FSTables
 /// Reads and changes the rows on both sides of one foreign key. It belongs to one version of the catalog, and the descriptors of
 /// both tables must be locked whenever it is used.
 ///
-/// Values are in the order of the key's columns. The referencing table is searched by statements, which can use any of its indexes.
+/// Values are in the order of the key's columns. Those of the referencing table are children, and `KeyComparison` turns them into the
+/// parents that are looked up and locked. The referencing table is searched by a `ChildStatement`.
 package final class Reference {
-  /// What a statement does with the referencing rows that have some values.
-  private enum Purpose: Hashable {
-    case find, delete
-    /// Like `find`, for values that are null in the columns with true.
-    case findPartlyNull([Bool])
-    case update(ForeignKeyAction, isForDeletion: Bool)
-  }
-
-  /// The text of a statement. Each parameter is an array of one of the types.
-  private struct Template {
-    let text: String
-    let types: [SQLType]
-    let arrayTypes: [SQLType]
-  }
-
   private let key: ForeignKeyDescriptor
   private let child: TableDescriptor
   private let parent: TableDescriptor
+  let comparison: KeyComparison
   /// The OIDs of the referencing and the referenced table.
   let tables: [OID]
   /// The referenced index.
@@ -56,7 +43,7 @@ package final class Reference {
   /// Whether either table may be outside its database's colocation group.
   let hasOwnSharding: Bool
   /// A deep cascade runs the same statement for each level. Never iterated.
-  private var templates: [Purpose: Template] = [:]
+  private var templates: [ChildStatement.Purpose: ChildStatement] = [:]
   private unowned(unsafe) let session: SessionState
 
   private static var keyShare: SessionLock { SessionLock(.keyShare, ignoresSnapshot: true) }
@@ -73,6 +60,7 @@ package final class Reference {
     self.child = child
     self.parent = parent
     self.session = session
+    comparison = try KeyComparison(key, from: child, to: parent)
     tables = [child.oid, parent.oid]
     hasOwnSharding = child.hasOwnSharding || parent.hasOwnSharding
     partitions = parent.isPartitioned ? ReferencedPartitions(key, to: parent) : nil
@@ -95,7 +83,15 @@ package final class Reference {
       || directory.detachedTable(named: child.storage) != nil || directory.detachedTable(named: parent.storage) != nil
   }
 
-  private func parentKey(_ values: [Datum]) -> [UInt8]? {
+  /// Returns nil unless a child has exactly one possible parent. All fast paths then decline.
+  @inline(__always) private func onlyParent(of child: [Datum]) -> [Datum]? {
+    comparison.isDirect ? child : comparison.onlyParent(of: child, session.statement)
+  }
+
+  /// Returns the key of a child's only possible parent in the referenced index.
+  private func parentKey(_ child: [Datum]) -> [UInt8]? { onlyParent(of: child).flatMap { indexKey(ofParent: $0) } }
+
+  private func indexKey(ofParent values: [Datum]) -> [UInt8]? {
     guard let order else { return layout.uniqueKey(values) }
     return layout.uniqueKey(order.map { values[$0] })
   }
@@ -117,7 +113,7 @@ package final class Reference {
     var only: OID?
     session.charge(work: 16 * list.count)
     for values in list {
-      guard let oid = try leaf(for: values), oid == only ?? oid else { return nil }
+      guard let wanted = onlyParent(of: values), let oid = try leaf(for: wanted), oid == only ?? oid else { return nil }
       only = oid
     }
     return only
@@ -156,7 +152,7 @@ package final class Reference {
     while let nulls = rest.first?.map({ $0.isNull }) {
       session.charge(work: 8 * rest.count)
       func hasTheseNulls(_ values: [Datum]) -> Bool { values.elementsEqual(nulls) { $0.isNull == $1 } }
-      guard try run(.findPartlyNull(nulls), rest.filter(hasTheseNulls)) == nil else { throw partlyNull() }
+      guard try find(.findPartlyNull(nulls), rest.filter(hasTheseNulls)) == nil else { throw partlyNull() }
       rest.removeAll(where: hasTheseNulls)
     }
   }
@@ -182,7 +178,9 @@ package final class Reference {
     {
       return
     }
-    let missing = try missingInLeaves(among: list) { leaf, keys in try leaf.lockParents(keys) }
+    let missing = try orphans(among: list) { parents in
+      try missingInLeaves(among: parents) { leaf, keys in try leaf.lockParents(keys) }
+    }
     guard let orphan = try firstOrphan(among: missing) else { return }
     guard usesSnapshot else { throw try orphaned(orphan) }
     throw SQLError(
@@ -239,16 +237,18 @@ package final class Reference {
   /// Throws 23503 if a row has one of the values, and the transaction cannot see it in the referenced table.
   private func checkParentsAtSnapshot(of list: [[Datum]]) throws {
     let storage = session.transaction.storage
-    let missing = try missingInTable(among: list) { keys in
-      if layout.index?.isNewerThanSnapshot == true { return try storage.getLatest(keys) }
-      return try storage.seeingAllWrites { try storage.getWithoutValidation(keys) }
+    let missing = try orphans(among: list) { parents in
+      try missingInTable(among: parents) { keys in
+        if layout.index?.isNewerThanSnapshot == true { return try storage.getLatest(keys) }
+        return try storage.seeingAllWrites { try storage.getWithoutValidation(keys) }
+      }
     }
     if let orphan = try firstOrphan(among: missing) { throw try orphaned(orphan) }
   }
 
   /// Like PostgreSQL, this returns the first of the missing values, unless its row has been changed again.
   private func firstOrphan(among missing: [[Datum]]) throws -> [Datum]? {
-    try firstReferenced(among: Array(missing.prefix(1))) ?? firstReferenced(among: Array(missing.dropFirst()))
+    try find(.find(.child), Array(missing.prefix(1))) ?? find(.find(.child), Array(missing.dropFirst()))
   }
 
   /// Adds the rows that `checkParents` is going to lock, if their keys are known. Returns whether there are any.
@@ -289,11 +289,23 @@ package final class Reference {
     }
   }
 
-  /// Returns the values that the referenced table does not have, in their order.
+  /// Returns the children that have no parent, in their order.
   ///
   /// - Parameter read: Returns what is stored under each of some keys. It gets each key once, and in ascending order.
   package func missingParents(among list: [[Datum]], read: ([[UInt8]]) throws -> [[UInt8]?]) throws -> [[Datum]] {
+    try orphans(among: list) { try absentParents(among: $0, read: read) }
+  }
+
+  /// Like `missingParents`, for values of the referenced columns.
+  package func absentParents(among list: [[Datum]], read: ([[UInt8]]) throws -> [[UInt8]?]) throws -> [[Datum]] {
     try missingInLeaves(among: list) { try read($1) }
+  }
+
+  private func orphans(among list: [[Datum]], absent: ([[Datum]]) throws -> [[Datum]]) throws -> [[Datum]] {
+    guard !comparison.isDirect else { return try absent(list) }
+    let context = session.statement
+    let areOrphans = try comparison.findOrphans(among: list, in: context.timeZone, context, absent: absent)
+    return list.indices.filter { areOrphans[$0] }.map { list[$0] }
   }
 
   /// `read` also gets the reference to the table that has the keys.
@@ -324,7 +336,9 @@ package final class Reference {
 
   private func missingInTable(among list: [[Datum]], read: ([[UInt8]]) throws -> [[UInt8]?]) throws -> [[Datum]] {
     session.charge(work: 32 * list.count)
-    var probes = list.indices.compactMap { position in parentKey(list[position]).map { (key: $0, position: position) } }
+    var probes = list.indices.compactMap { position in
+      indexKey(ofParent: list[position]).map { (key: $0, position: position) }
+    }
     probes.sort { withBytes($0.key, $1.key) { $0.order($1) < 0 } }
     var keys: [[UInt8]] = []
     // For each of `list`, its position in `keys`.
@@ -355,96 +369,73 @@ package final class Reference {
     let action = isDeleted ? key.options.onDelete : key.options.onUpdate
     func update() throws {
       try authorize(.update)
-      _ = try run(.update(action, isForDeletion: isDeleted), list, replacements: replacements)
+      try change(.update(action, isForDeletion: isDeleted), list, replacements: replacements)
     }
     switch action {
     case .cascade where isDeleted:
       try authorize(.delete)
-      _ = try run(.delete, list)
-    case .cascade, .setNull: try update()
+      try change(.delete, list)
+    case .cascade:
+      try update()
+      // If the new value is rounded to the child's old one, the child has not changed, and nothing else checks it.
+      let rounded = list.indices.filter { !comparison.survivesAssignment(replacements[$0], session.statement) }
+      guard !rounded.isEmpty, let used = try firstReferenced(among: rounded.map { list[$0] }) else { return }
+      var error = try stillReferenced(used)
+      let cause = "The referencing columns cannot store the new key exactly."
+      error.detail = error.detail.map { "\($0) \(cause)" } ?? cause
+      throw error
+    case .setNull: try update()
     case .setDefault, .noAction, .restrict:
       if action == .setDefault { try update() }
-      // Except with RESTRICT, another row may have taken the place of the removed one.
-      let missing =
-        action == .restrict ? list : try missingParents(among: list) { try session.transaction.storage.getLatest($0) }
-      if let used = try firstReferenced(among: missing) { throw try stillReferenced(used) }
+      let used = try action == .restrict ? find(.find(.parent), list) : firstReferenced(among: list)
+      if let used { throw try stillReferenced(used) }
     }
   }
 
-  /// Returns one of the values that a row of the referencing table has, or nil if there is none.
+  /// Returns one of the removed values to which a row still refers, and whose place no other row has taken.
   private func firstReferenced(among list: [[Datum]]) throws -> [Datum]? {
+    let missing = try absentParents(among: list) { try session.transaction.storage.getLatest($0) }
+    return try find(.find(.parent), missing)
+  }
+
+  /// Returns one of the values that a row of the referencing table matches, or nil if there is none.
+  private func find(_ purpose: ChildStatement.Purpose, _ list: [[Datum]]) throws -> [Datum]? {
     guard !list.isEmpty else { return nil }
-    return try run(.find, list)?.vectors.row(0)
+    let template = try template(for: purpose)
+    let arguments = try list.map { try template.arguments(for: $0, session.statement) }
+    guard let found = try run(template, rows: arguments.flatMap { $0 })?.vectors.row(0) else { return nil }
+    return list[arguments.firstIndex { $0.contains(found) } ?? 0]
   }
 
-  /// Writes a statement that joins the referencing table `c` with the values `k`.
-  private func makeTemplate(_ purpose: Purpose) throws -> Template {
-    // Values from either side have the same representation, and fit the wider of the two types.
-    let own = zip(key.columns, key.parentColumns).map { childID, parentID -> SQLType in
-      let referencing = child.column(childID).type.base
-      let referenced = parent.column(parentID).type.base
-      let wider = Cast.preservesValues(from: referencing, to: referenced) ? referenced : referencing
-      // The comparison takes text, and would cast the whole array again for each batch.
-      return wider == .varchar ? .text : wider
-    }
-    let types = purpose == .update(.cascade, isForDeletion: false) ? own + own : own
-    let compared = key.columns.enumerated().map { position, id -> String in
-      var column = "c." + Quoting.identifier(child.column(id).name)
-      // The referenced column decides which values are equal.
-      if case let collation = parent.column(key.parentColumns[position]).collation,
-        collation != child.column(id).collation
-      {
-        column += " COLLATE " + session.cachedNames.qualifiedName(of: collation ?? .default)
+  /// Deletes or updates the rows that refer to some values. A cascading update has one replacement for each.
+  private func change(_ purpose: ChildStatement.Purpose, _ list: [[Datum]], replacements: [[Datum]] = []) throws {
+    let template = try template(for: purpose)
+    var rows: [[Datum]] = []
+    for position in list.indices {
+      for arguments in try template.arguments(for: list[position], session.statement) {
+        rows.append(replacements.isEmpty ? arguments : arguments + replacements[position])
       }
-      return column
     }
-    let arrays: [String] = types.indices.map { "$\($0 + 1)" }
-    var source = "pg_catalog.unnest(\(arrays.joined(separator: ", ")))"
-    // In FROM, `unnest` would split a composite value into its fields.
-    if types.contains(where: { $0.isComposite }) {
-      source = "(SELECT \(arrays.map { "pg_catalog.unnest(\($0))" }.joined(separator: ", ")))"
-    }
-    source += " k(\(types.indices.map { "v\($0)" }.joined(separator: ", ")))"
-    let nulls: [Bool] = if case .findPartlyNull(let nulls) = purpose { nulls } else { compared.map { _ in false } }
-    let first = nulls.firstIndex(of: false) ?? 0
-    let filter = "WHERE \(compared[first]) = ANY(\(arrays[first]))"
-    let conditions: [String] = compared.indices.map { " AND \(compared[$0]) " + (nulls[$0] ? "IS NULL" : "= k.v\($0)") }
-    let joined = "\(source) \(filter)" + conditions.joined()
-    // A foreign key does not apply to the tables that inherit from its table.
-    let table = (child.isPartitioned ? "" : "ONLY ") + session.cachedNames.displayName(.table(child), isQualified: true)
-    // With one array, the filter alone finds the rows to change.
-    let text: String =
-      switch purpose {
-      case .find, .findPartlyNull: "SELECT k.* FROM \(table) c, \(joined) LIMIT 1"
-      case .delete: "DELETE FROM \(table) c " + (types.count == 1 ? filter : "USING \(joined)")
-      case .update(let action, let isForDeletion):
-        "UPDATE \(table) c SET \(assignments(of: action, isForDeletion: isForDeletion)) "
-          + (types.count == 1 ? filter : "FROM \(joined)")
-      }
-    return Template(text: text, types: types, arrayTypes: try types.map { try $0.arrayType() })
+    _ = try run(template, rows: rows)
   }
 
-  private func assignments(of action: ForeignKeyAction, isForDeletion: Bool) -> String {
-    let positions: [Int] = (isForDeletion ? key.options.assignedOnDelete : nil) ?? Array(key.columns.indices)
-    return positions.map { position -> String in
-      let value = action == .cascade ? "k.v\(key.columns.count + position)" : action == .setNull ? "NULL" : "DEFAULT"
-      return "\(Quoting.identifier(child.column(key.columns[position]).name)) = \(value)"
-    }.joined(separator: ", ")
+  private func template(for purpose: ChildStatement.Purpose) throws -> ChildStatement {
+    if let known = templates[purpose] { return known }
+    let names = NameResolver(session.cachedNames.catalog, database: session.statement.database.name, searchPath: [])
+    let template = try ChildStatement(purpose, key, of: child, comparison, names: names)
+    templates[purpose] = template
+    return template
   }
 
   /// Runs a statement that sees everything that has committed, and has the rights of the referencing table's owner.
-  private func run(_ purpose: Purpose, _ list: [[Datum]], replacements: [[Datum]] = []) throws -> Batch? {
-    let template = try templates[purpose] ?? makeTemplate(purpose)
-    templates[purpose] = template
-    let types = template.types
-    let rows: [[Datum]] = replacements.isEmpty ? list : zip(list, replacements).map { $0 + $1 }
-    let statement = try statement(template.text, template.arrayTypes)
+  private func run(_ template: ChildStatement, rows: [[Datum]]) throws -> Batch? {
+    let statement = try statement(template.text, template.parameterTypes)
+    let parameters = try template.parameters(for: rows)
     let transaction = session.transaction
     return try transaction.storage.withNewSnapshots {
       transaction.storage.beginStatement()
       // Later reads may concern tables that the snapshot does not cover.
       defer { if transaction.storage.isLimitedToScope { transaction.storage.beginStatement() } }
-      let parameters = types.enumerated().map { position, type in Datum.list(rows.map { $0[position] }, of: type) }
       let cause = session.statement
       return try session.statements.run {
         session.statement.cause = cause
@@ -482,7 +473,8 @@ package final class Reference {
   }
 
   package func orphaned(_ values: [Datum]) throws -> SQLError {
-    key.violation(
+    if !comparison.isDirect { try comparison.checkCasts(of: values, session.statement) }
+    return key.violation(
       in: child,
       "\(try child.describeKey(values, columns: key.columns, session.statement)) is not present in table \"\((namedParent ?? parent).name)\".",
       session)

@@ -264,9 +264,10 @@ extension SystemTable {
         ["conbin": .text($0.expression.text), "connoinherit": .bool($0.isNoInherit == true)])
     }
     let references = table.foreignKeys.map { key in
-      let children = key.columns.map { table.column($0).type }
-      let parents =
-        view.catalog.table(key.parent).map { parent in key.parentColumns.map { parent.column($0).type } } ?? []
+      let parent = view.catalog.table(key.parent)
+      let comparison = parent.flatMap { try? KeyComparison(key, from: table, to: $0) }
+      let children: [SQLType] = comparison?.columns.map { $0.childOperand } ?? []
+      let parents: [SQLType] = parent.map { parent in key.parentColumns.map { parent.column($0).type } } ?? []
       let own: Row = [
         "condeferrable": .bool(key.options.isDeferrable), "condeferred": .bool(key.options.isInitiallyDeferred),
         "conindid": .integer(key.parentIndex), "confrelid": .integer(key.parent), "confkey": list(key.parentColumns),
