@@ -29,6 +29,13 @@ VALUES = {
     "jsonb": ("'1'", "'[1, 2]'", "'{\"k\": 1}'", "'{\"k\": 2}'"),
 }
 FAMILIES = {"smallint": "integer", "bigint": "integer", "int": "integer", "character varying": "text", "varchar": "text", "character": "text"}
+# The other families whose columns can refer to a column of a family.
+REFERRING = {"numeric": ("integer",), "double precision": ("integer", "numeric"), "date": ("timestamp with time zone",), "timestamp with time zone": ("date",)}
+# The types of a referenced and a referencing column that have different representations, or are arrays.
+COMPARABLE_TYPES = (
+    ("character(3)", "text"), ("character(3)", "varchar(10)"), ("text", "character(3)"), ("varchar(10)", "character(3)"),
+    ("numeric", "int"), ("double precision", "numeric"), ("double precision", "bigint"),
+    ("date", "timestamp with time zone"), ("timestamp with time zone", "date"), ("integer[]", "integer[]"))
 PLAIN_TYPES = ("int", "int", "bigint", "smallint", "text", "varchar(3)", "varchar(10)", "numeric", "numeric(4,1)")
 RICH_TYPES = ("boolean", "date", "integer[]", "int4range", "jsonb", "double precision", "timestamp with time zone", "bytea", "char(3)")
 
@@ -185,6 +192,9 @@ class Choices:
             return f"tester.large({self.one(1, 2)})"
         if column.type == "text" and self.chance(0.3, "medium values"):
             return f"tester.medium({self.one(1, 2, 3, 4)})"
+        # A foreign key to `char` takes this for the same value as 'a'.
+        if self.family(column.type) == "text" and self.chance(0.08, "foreign keys"):
+            return "'a '"
         return self.constant(column)
 
     def expression(self, columns):

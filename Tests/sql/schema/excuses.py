@@ -621,6 +621,20 @@ def invalid_foreign_key_under_a_new_primary_key(difference):
     return difference.history_has(rf"{violated_constraint(difference)} foreign key .* not valid") and difference.history_has(r"primary key")
 
 
+@rule(Remedy.OMIT_STEP)
+def cascade_that_rounds_to_the_old_key(difference):
+    """PostgreSQL leaves an orphan if a referencing column rounds a new key to the old one (Docs/SQL/Foreign-keys.md)."""
+    return difference.states == ("23503", None) and "cannot store the new key exactly" in difference.ours.detail
+
+
+@rule(Remedy.OMIT_STEP)
+def new_key_that_no_row_receives(difference):
+    """With a custom plan, PostgreSQL casts the new key of a cascade even if no row has the old one (Docs/SQL/Foreign-keys.md)."""
+    if difference.states not in ((None, "22001"), (None, "22003"), (None, "0A000")):
+        return False
+    return re.match(r'\s*SQL statement "UPDATE .* = \$1.* OPERATOR\(pg_catalog\.=\)', difference.theirs.context) is not None
+
+
 def violated_constraint(difference):
     found = re.search(r'constraint "(\w+)"', difference.ours.message)
     return found and found[1]
@@ -738,12 +752,6 @@ def check_option_on_a_computed_view(difference):
 def temporary_and_permanent_objects(difference):
     """A permanent object cannot depend on a temporary one (Docs/SQL/Temporary-tables.md)."""
     return refuses(difference, "depends on a temporary one", "temporary")
-
-
-@rule(Remedy.OMIT_STEP)
-def foreign_key_between_representations(difference):
-    """The columns of a foreign key must have the same representation, which `integer` and `numeric` do not."""
-    return refuses(difference, "cannot be implemented")
 
 
 @rule(Remedy.OMIT_STEP)

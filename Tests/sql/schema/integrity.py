@@ -40,8 +40,8 @@ def _whole(tables, name):
 
 def _constraints(session, objects):
     tables = objects.stored
-    query = f"select conrelid::regclass, contype, pg_get_constraintdef(oid) from pg_constraint where convalidated and conrelid in ({objects.relations})"
-    for table, kind, definition in session.rows(f"{query} and conparentid = 0"):
+    query = f"select oid, conrelid::regclass, contype, pg_get_constraintdef(oid) from pg_constraint where convalidated and conrelid in ({objects.relations})"
+    for oid, table, kind, definition in session.rows(f"{query} and conparentid = 0"):
         rows = _whole(tables, table)
         if kind == "c":
             yield "violated check", f"select * from {rows} where not {definition.removeprefix('CHECK').removesuffix('NO INHERIT')}"
@@ -49,7 +49,7 @@ def _constraints(session, objects):
             own, parent, referenced = re.match(r"FOREIGN KEY \((.*?)\) REFERENCES (\S+?)\((.*?)\)", definition).groups()
             pairs = list(zip(own.split(", "), referenced.split(", ")))
             present = (" or " if "MATCH FULL" in definition else " and ").join(f"c.{column} is not null" for column, _ in pairs)
-            equal = " and ".join(f"p.{other} = c.{column}" for column, other in pairs)
+            equal = " and ".join(f"p.{other} = c.{column}{cast}" for (column, other), cast in zip(pairs, _casts(session, oid)))
             yield "orphan", f"select * from {rows} c where ({present}) and not exists (select from {_whole(tables, parent)} p where {equal})"
         elif kind == "x":
             elements, condition = re.match(r"EXCLUDE USING \w+ \((.*? WITH [=&]+)\)(?: WHERE (\(.*\)))?", definition).groups()
@@ -58,6 +58,14 @@ def _constraints(session, objects):
             conflict = " and ".join(f"x.k{place} {operator} y.k{place}" for place, (_, operator) in enumerate(keys))
             entries = f"select row_number() over () as n, {outputs} from {rows} where {condition or 'true'}"
             yield "violated exclusion", f"with e as materialized ({entries}) select * from e x, e y where x.n < y.n and {conflict}"
+
+
+def _casts(session, key):
+    """Returns for each referencing column of a foreign key the cast without which `=` would choose another operator than the key's."""
+    query = f"""
+        select (select oprright::regtype::text from pg_operator o where o.oid = u.operator)
+        from pg_constraint k, unnest(conpfeqop) with ordinality u (operator, n) where k.oid = {key} order by n"""
+    return [{"character": "::bpchar", "real": "::real", "name": "::name"}.get(operand, "") for (operand,) in session.rows(query)]
 
 
 def _columns(session, objects):

@@ -1,7 +1,7 @@
 """Constraints and indexes."""
 
 from ..catalog import unqualified
-from ..choices import Inapplicable, listed
+from ..choices import REFERRING, Inapplicable, listed
 from .registry import Purpose, operation
 
 
@@ -18,13 +18,19 @@ def actions(choose):
     return "".join(choose.maybe(f" on {event} {choose.pick(options)}") for event in ("delete", "update"))
 
 
+def referring(choose, columns, referenced):
+    """Returns the columns whose types can refer to a column. Occasionally those are all, so that PostgreSQL rejects the key."""
+    family = choose.family(referenced.type)
+    return columns if choose.chance(0.05) else choose.of_family(columns, family, *REFERRING.get(family, ()))
+
+
 def foreign_key(choose, columns):
     """Returns a foreign key from some of the columns to any table, which can be their own."""
     target = choose.pick(table for table in choose.catalog.of_kind("rp") if table.keys())
     key = choose.pick(target.keys())
     own = []
     for referenced in key:
-        own.append(choose.pick(column for column in choose.of_family(columns, choose.family(referenced.type)) if column not in own))
+        own.append(choose.pick(column for column in referring(choose, columns, referenced) if column not in own))
     behavior = actions(choose)
     if choose.chance(0.3):
         behavior = behavior.replace("delete set null", f"delete set null ({own[-1].name})")
@@ -44,11 +50,12 @@ def add_foreign_key(choose):
     return f"alter table {choose.only(table)} add {foreign_key(choose, table.columns)}{choose.maybe(' not valid', 0.3)}"
 
 
-@operation(Purpose.BUILD, 0.7, "foreign keys", "indexes")
+@operation(Purpose.BUILD, 1.5, "foreign keys", "indexes")
 def add_foreign_key_to_an_index(choose):
     target = choose.relation()
     table = choose.relation()
-    referenced, own = (choose.pick(choose.of_family(one.columns, "integer")).name for one in (target, table))
+    column = choose.pick(target.columns)
+    referenced, own = column.name, choose.pick(referring(choose, table.columns, column)).name
     key = f"constraint {choose.constraint_name()} foreign key ({own}) references {target.name} ({referenced}){actions(choose)}{deferral(choose)}"
     return [f"create unique index on {target.name} ({referenced})", f"alter table {table.name} add {key}"]
 

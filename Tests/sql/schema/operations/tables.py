@@ -1,7 +1,7 @@
 """Tables and their columns."""
 
 from ..catalog import TRAIL, Column
-from ..choices import Inapplicable, listed
+from ..choices import COMPARABLE_TYPES, Inapplicable, listed
 from . import constraints
 from .registry import Purpose, operation
 
@@ -118,6 +118,22 @@ def truncate(choose):
 
 def alter(choose, table, action):
     return f"alter table {choose.only(table)} {action}"
+
+
+@operation(Purpose.BUILD, 6, "foreign keys")
+def add_reference_between_types(choose):
+    """Gives a table a key, and another one a column of a different type that refers to it. Some rows get the same values in both."""
+    target = choose.relation("r")
+    table = choose.relation(where=lambda other: other is not target)
+    key, own = (Column(unused_column_name(choose, one), type_name) for one, type_name in zip((target, table), choose.pick(COMPARABLE_TYPES)))
+    source = choose.pick(target.columns)
+    value = choose.constant(key)
+    index = [f"create index on {table.name} ({own.name})"] if choose.chance(0.5) else []
+    return [f"alter table {target.name} add column {key.name} {key.type} unique",
+            f"update {target.name} set {key.name} = {value} where {source.name} = {choose.constant(source)}",
+            f"alter table {table.name} add column {own.name} {own.type} constraint {choose.constraint_name()} references {target.name} ({key.name})"
+            f"{constraints.actions(choose)}{constraints.deferral(choose)}",
+            *index, f"update {table.name} set {own.name} = (select {key.name} from {target.name} order by 1 limit 1)"]
 
 
 @operation(Purpose.CHANGE, 3, "columns")
