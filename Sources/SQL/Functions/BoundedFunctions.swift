@@ -46,6 +46,9 @@ enum BoundedFunctions {
     switch name {
     // The other signatures take a regular expression.
     case "substring": parameters.contains(.int4)
+    case "point": true
+    case _ where (parameters.first == .point || parameters.first == .cube) && name.utf8.allSatisfy(\.isPunctuation):
+      true
     case "&&":
       parameters.first?.isPolymorphicRange == true || parameters.first == .anyArray || parameters.first == .int4Array
     case "random": !parameters.contains(.numeric)

@@ -46,7 +46,7 @@ import FSVectors
   package let result: SQLType
   package let traits: Traits
   package let body: Body
-  /// Set for the six comparison operators.
+  /// Set for the six comparison operators. Points have a `<>` that is none of them, because it has a tolerance.
   package let comparison: Comparison?
   /// Set for the signatures of rare types, which are candidates only if an argument has the first parameter's type.
   package let needsTypedArgument: Bool
@@ -91,7 +91,7 @@ import FSVectors
     self.isNew = isNew
     self.recordFields = recordFields
     self.unchecked = unchecked
-    comparison = Comparison(rawValue: name)
+    comparison = parameters.first == .point ? nil : Comparison(rawValue: name)
     needsSpecialArgument = SpecialScalarFunctions.isHidden(name, parameters)
     needsTypedArgument = parameters.first == .citext || Comparison(rawValue: name) != nil && parameters[0].isTextSearch
     needsRange = parameters.contains { $0.isPolymorphicRange }
@@ -140,8 +140,10 @@ import FSVectors
 
   /// Whether PostgreSQL would choose a signature that FileStore lacks, and so give an untyped argument another type.
   package func isShadowedInPostgres(for arguments: [SQLType]) -> Bool {
+    // With an untyped operand, PostgreSQL compares two polygons, or cannot choose among the shapes that can contain a point.
+    if parameters.contains(.point), parameters.contains(.polygon) { return true }
     // Geometric types and pg_trgm have this operator too.
-    result == .tsquery && name == "<->" && !arguments.contains(.tsquery)
+    return result == .tsquery && name == "<->" && !arguments.contains(.tsquery)
   }
 
   /// Returns the aggregate that combines the partial results of this one, or nil if it can do so itself.

@@ -19,6 +19,7 @@
 // - Templates/: the templates of `to_char`, `to_date`, `to_timestamp` and `to_number`.
 // - JSON/: the functions on `json` and `jsonb`. JSONPath/: the evaluation of `jsonpath`.
 // - SQLJSON/: the constructors and query functions of SQL/JSON, and JSON_TABLE.
+// - Geometry/: points and polygons, and the extensions `cube` and `earthdistance`.
 // - Ranges/: ranges and multiranges.
 // - Scalars/: bit strings, `money`, network addresses and the other special-purpose types.
 //

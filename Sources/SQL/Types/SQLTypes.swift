@@ -21,6 +21,7 @@
 // - Text/: UTF-8, collations and quoting.
 // - TextSearch/, Extensions/: `tsvector` and `tsquery`, the list of built-in extensions, and the types of `ltree` and `intarray`.
 // - Embeddings/: `vector`, `halfvec` and `sparsevec`.
+// - Geometry/: `point`, `polygon` and `cube`.
 // - Limits/: the accounting of memory, and the guard against deep recursion.
 // - Ranges/: ranges and multiranges.
 // - Encodings/: conversions between UTF-8 and the encodings of clients.

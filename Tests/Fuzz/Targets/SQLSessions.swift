@@ -64,12 +64,13 @@ extension FuzzTarget {
       ("datemultirange", [0, 0, 0, 1, 0, 0, 0, 9, 12, 0, 0, 0, 4, 0, 0, 0, 7]),
       ("hstore", [0, 0, 0, 1, 0, 0, 0, 1, 0x61, 0, 0, 0, 1, 0x62]),
       ("ltree", utf8("\u{1}a.b")), ("lquery", utf8("\u{1}a.*{1,2}.!b@")), ("ltxtquery", utf8("\u{1}a & !b*")),
+      ("point", word + word), ("polygon", [0, 0, 0, 1] + word + word), ("cube", [0, 0, 0, 1] + word + word),
       ("vector", [0, 2, 0, 0] + word), ("halfvec", [0, 4, 0, 0] + word),
       ("sparsevec", [0, 0, 0, 2, 0, 0, 0, 1, 0, 0, 0, 0] + word),
     ]
     let providers = [
       "hstore": "hstore", "ltree": "ltree", "lquery": "ltree", "ltxtquery": "ltree", "vector": "vector",
-      "halfvec": "vector", "sparsevec": "vector",
+      "halfvec": "vector", "sparsevec": "vector", "cube": "cube",
     ]
     return values.map { (type: String, bytes: [UInt8]) -> [Message] in
       let setup: [Message] = providers[type].map { [.query("create extension \($0)")] } ?? []

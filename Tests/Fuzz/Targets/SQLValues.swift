@@ -51,6 +51,7 @@ private enum ValueSamples {
     (.txidSnapshot, "12:12:"),
     (.hstore, #"a=>1, "b\"" => NULL"#), (.tsvector, "a:1A,3 'b c':2"), (.tsquery, "a:*B <2> !(b | c) & d"),
     (.ltree, "Top.é_1.a-b"), (.lquery, "a.*{1,}.!b%@*|c{,2}"), (.ltxtquery, "a* & !(b@ | c%)"),
+    (.point, "( 1.5,-inf)"), (.polygon, "((0,0), (1e300,NaN),2,3)"), (.cube, "[(1,-0,nan), (2,.5e1,Infinity)]"),
     (.integerQuery, "1 & !(-2 | 03)"),
     (.vector, "[1.5, -0,0x1p-149,3e38]"), (.halfvec, "[0.1,-65519,6e-8]"), (.sparsevec, "{3:1e-3, 1:-2,9:0}/4"),
     (

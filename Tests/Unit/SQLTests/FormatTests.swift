@@ -53,6 +53,30 @@ import Testing
     #expect(catalog.ranges(of: #""entryFormat":"compact""#).count == 4)
   }
 
+  @Test func cubesAndPointsHaveTheirGoldenBytes() throws {
+    node.raiseClusterVersion(to: .fourth)
+    node.run("create extension cube")
+    node.run("create table t (k integer primary key, c cube, p point)")
+    node.run("create index ordered on t (c); create index grids on t using gist (c)")
+    node.run("insert into t values (1, '(1,-2)', '(1,-2)')")
+    let coordinates = "3ff0000000000000c000000000000000"
+    #expect(try hex(".t") == ["81010001 0103010101021480000002\(coordinates)0310\(coordinates)"])
+    let bounds = "fd80bff0" + String(repeating: "00ff", count: 6) + "02803fffffffffffffff80"
+    #expect(try stored(".ordered").map { Hex.encode($0.key) } == ["80\(bounds)\(bounds)0481010001"])
+    #expect(try hex(".grids") == ["0380018195aae0808080808080808080808080808081010001 0004"])
+  }
+
+  @Test(arguments: [
+    "create extension cube", "create table t (p polygon[])", "create table t as select point(1, 2)",
+    "create view v as select point(1, 2) <-> '(0,0)'", "create view v as select polygon('(1,2)') is null",
+    "create table t (x float8 check ((point(x, x))[0] > 0))", "create function f(point) returns int return 1",
+  ])
+  func geometryWaitsForTheFourthVersion(statement: String) {
+    #expect(node.run(statement) == ["ERROR 55000"])
+    node.raiseClusterVersion(to: .fourth)
+    #expect(node.run(statement).first?.hasPrefix("ERROR") != true)
+  }
+
   @Test func aDescriptorHasItsGoldenText() throws {
     node.raiseClusterVersion(to: .fourth)
     node.run("create table t (k integer primary key check (k > 0))")

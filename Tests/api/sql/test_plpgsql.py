@@ -37,7 +37,7 @@ class Language(unittest.TestCase):
             create function flawed(n int) returns int language plpgsql as $$ declare r record; c cursor for table checked; begin
                 insert into checked values (n);
                 for r in select k as m from checked loop perform r.m; perform r.k; end loop;
-                case n when 1 then perform absent(n); else return point(1, 2) <-> point(n, n); end case;
+                case n when 1 then perform absent(n); else return point(1, 2) * point(n, n); end case;
                 open c; fetch c into r; execute 'select ' || r.k;
                 exception when others then delete from missing;
                 end $$;

@@ -50,7 +50,7 @@ class Source(unittest.TestCase):
     def move_under_writes(self, *cutover):
         self.create("live", """
             create table items (id serial primary key, n int); insert into items (n) select generate_series(1, 500);
-            create table log (n int); create table drawings (item int references items, shape polygon)""")
+            create table log (n int); create table drawings (item int references items, shape path)""")
         if cutover:
             self.superuser("grant pg_create_subscription to live_owner")
         stopped = threading.Event()
@@ -115,7 +115,7 @@ class Selections(Source):
             create unlogged table cache (k serial primary key); create index on cache ((k + 1)); comment on table cache is 'c';
             grant select on cache to public; alter table cache enable row level security; create policy mine on cache using (true);
             create view cached as table cache; create view twice as table cached; grant select on twice to public;
-            create table places (k int primary key, at point) partition by list (k); create table here partition of places default;
+            create table places (k int primary key, at circle) partition by list (k); create table here partition of places default;
             create table visits (k int primary key, place int references places); insert into visits values (1, null);
             create schema old; create table old.t (x xml); create function old.f() returns int language sql as 'select 1';
             create table numbers (n int); create policy few on numbers as restrictive using (n < old.f()); select lo_create(0)""")
@@ -273,7 +273,7 @@ class Predictions(Source):
             create trigger sealed before insert on secrets for each row execute function seal();
             create function evict() returns trigger language plpgsql as 'begin delete from cache; return null; end';
             create trigger evicted after update on secrets execute function evict();
-            create function shape() returns text language sql as 'select point(1, 2)::text';
+            create function shape() returns text language sql as 'select circle(point(1, 2), 3)::text';
             create function size() returns bigint language sql as 'select count(*) from cache';
             create function built() returns void language plpgsql as $$ begin execute 'select pgp_sym_decrypt(null, null)'; end $$;
             create function sound() returns int language plpgsql as $$ declare r record; begin

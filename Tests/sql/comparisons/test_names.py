@@ -160,7 +160,7 @@ class Names(unittest.TestCase):
     def test_missing_features_give_0a000(self):
         self.check_state([
             "set default_with_oids = true",
-            "set array_nulls = off", "set temp_tablespaces = a, b", "select point('1,2')",
+            "set array_nulls = off", "set temp_tablespaces = a, b", "select circle('1,2,3')",
             "create text search dictionary d (template = ispell)", "select 'hashmacaddr'::regproc",
             "select a.to_json from author a", "select row('a') ~~ row('b')", "grant pg_read_server_files to admin"], UNSUPPORTED)
 

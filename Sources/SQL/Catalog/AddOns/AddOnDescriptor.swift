@@ -44,6 +44,7 @@ package struct AddOnDescriptor: Codable, Sendable {
   /// The distinct OIDs of the objects that this one uses, without the built-in ones.
   package var dependencies: [OID] {
     if let contents { return contents.required }
+    if version != nil { return BuiltInExtension(oid: oid)?.requirements.map { $0.oid } ?? [] }
     if let operation { return operation.dependencies }
     if let statistics { return [statistics.table] + statistics.usedObjects }
     if let provider = dictionary?.template.provider { return [provider.oid] }

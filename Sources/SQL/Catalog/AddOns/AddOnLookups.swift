@@ -34,7 +34,8 @@ extension CatalogSnapshot {
   }
 
   package func owningExtension(of member: OID) -> OID? {
-    let builtIn: OID? = routine(member)?.extensionOID ?? addOn(member)?.extensionOID
+    let builtIn: OID? =
+      routine(member)?.extensionOID ?? addOn(member)?.extensionOID ?? typeDescriptor(member)?.extensionOID
     return builtIn ?? stored.index[member]?.view?.extensionOID ?? scriptExtension(owning: member)?.oid
   }
 

@@ -151,6 +151,7 @@ private struct EdgeVisitor {
 
   func add(_ type: TypeDescriptor) {
     add(.type, onObjects: type.usedFunctions)
+    if let owner = type.extensionOID { add(.type, on: .object(owner), .automatic) }
     for column in type.columns {
       add(type.kind == .composite ? .attribute(column.id) : .type, onObjects: column.typeAndCollation)
       add(.type, onObjects: column.defaultValue?.objects ?? [])

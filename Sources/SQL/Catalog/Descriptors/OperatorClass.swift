@@ -66,6 +66,8 @@ package struct OperatorClass {
     add("gin__int", .gin, .int4Array, isDefault: false)
     for type in [SQLType.vector, .halfvec, .sparsevec] { add(type.name, .btree, type) }
     for (name, method, type, isDefault) in distanceClasses { add(name, method, type, isDefault: isDefault) }
+    add("cube", .btree, .cube)
+    add("gist_cube", .gist, .cube)
     return all
   }()
 
@@ -119,6 +121,9 @@ extension SQLType {
     let operand = indexedType.baseOID
     return PostgresBuiltins.operators(named: symbol).first { $0.left == operand && $0.right == operand }?.oid
   }
+
+  /// Whether the type has an operator class for B-trees, but none for hashes.
+  package var isOnlyOrdered: Bool { isEmbedding || self == .cube }
 
   /// The type whose operators and operator classes this type uses.
   package var indexedType: SQLType {

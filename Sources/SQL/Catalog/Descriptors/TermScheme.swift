@@ -12,6 +12,8 @@ package enum TermScheme: Sendable {
   case scalar
   /// The term of a range or a multirange is its `Extent`.
   case extent
+  /// The term of a cube is its place in a `CubeGrid`.
+  case grid
 
   /// Returns nil if the method cannot index the type with the column's operator class.
   package init?(_ column: IndexDescriptor.Column, of type: SQLType, in method: IndexMethod) {
@@ -20,6 +22,7 @@ package enum TermScheme: Sendable {
     case _ where column.extensionOID == BuiltInExtension.trigrams.oid: self = .trigrams
     case .tsvector: self = .lexemes
     case .hstore: self = .pairs
+    case .cube where method == .gist: self = .grid
     case .ltree where method == .gist, .ltreeArray where method == .gist: self = .paths
     case .int4Array where column.extensionOID == BuiltInExtension.intarray.oid: self = .integers
     case _ where method != .gin && type.hasRanges: self = .extent
@@ -47,6 +50,7 @@ package enum TermScheme: Sendable {
     case .integers: ["@>", "<@", "&&", "=", "@@"]
     case .scalar: ["="]
     case .extent: ["&&", "@>", "<@", "=", "-|-", "<<", ">>", "&<", "&>"]
+    case .grid: ["&&", "@>", "<@", "="]
     }
   }
 

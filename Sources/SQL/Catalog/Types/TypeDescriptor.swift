@@ -29,6 +29,8 @@ package struct TypeDescriptor: Codable, Sendable {
   package var checks: [CheckDescriptor] = []
   package var comment: String?
   package var range: RangeOptions?
+  /// The built-in extension of which this is a member.
+  package var extensionOID: OID?
 
   package static let oidCount: OID = 3
 

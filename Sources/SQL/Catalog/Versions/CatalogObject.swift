@@ -42,7 +42,10 @@ final class CatalogObject: Sendable {
       type = UserType(EnumType(stored, schemaName: others[stored.schema]?.schema?.name ?? ""))
     case .type(let stored):
       let resolved = stored.resolvingTypes(others.userType)
-      type = resolved.definition(schemaName: others[stored.schema]?.schema?.name ?? "")
+      // The domain of an extension can be in `pg_catalog`, which is not stored.
+      let schema =
+        stored.schema == SchemaDescriptor.system.oid ? SchemaDescriptor.system : others[stored.schema]?.schema
+      type = resolved.definition(schemaName: schema?.name ?? "")
       typeDescriptor = resolved
     case .routine(let stored): routine = stored.mappingTypes { $0.resolved(others.userType) }
     case .database, .schema, .addOn, .publication, .statistics: break

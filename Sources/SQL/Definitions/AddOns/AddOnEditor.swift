@@ -169,6 +169,7 @@ extension AddOnDescriptor: RestorableObject {
       if let function = old.function { operation?.function?.oid = map(function.oid) }
     }
     if let provider = dictionary?.template.provider { _ = map(provider.oid) }
+    for required in BuiltInExtension(oid: oid)?.requirements ?? [] { _ = map(required.oid) }
   }
 
   /// Restored indexes contain lexemes, so the definitions must agree.

@@ -6,8 +6,8 @@ import FSSQLTypes
 
 /// Installs, moves and updates the built-in extensions, and passes the others to `ScriptExtensionEditor`.
 ///
-/// Functions and dictionaries become ordinary objects of the catalog. They belong to the administrator, so that a role that installs an
-/// extension cannot replace what others call. Types, operators and operator classes are built in, and only become visible.
+/// Functions, dictionaries and domains become ordinary objects of the catalog. They belong to the administrator, so that a role that
+/// installs an extension cannot replace what others call. Other types, operators and operator classes are built in, and only become visible.
 struct ExtensionEditor {
   private let editor: SchemaEditor
   private var catalog: CatalogSnapshot { editor.names.catalog }
@@ -25,7 +25,8 @@ struct ExtensionEditor {
       return try ScriptExtensionEditor(editor, requiredBy: dependents).create(name, options, ifNotExists: ifNotExists)
     }
     let exists = SQLError(.duplicateObject, "extension \"\(name)\" already exists")
-    guard catalog.addOn(provider.oid) == nil else { return try editor.skip(exists, if: ifNotExists) }
+    guard catalog.installedExtension(named: name) == nil else { return try editor.skip(exists, if: ifNotExists) }
+    if provider.needsFourthVersion { try editor.node.require(.fourth, for: "the extension \(name)") }
     try editor.access.require(anyOf: .create, on: Securable(editor.transaction.database))
     try editor.access.require("permission denied to create extension \"\(name)\"") {
       provider.isTrusted || $0.isSuperuser
@@ -35,12 +36,15 @@ struct ExtensionEditor {
     installed.comment = provider.summary
     installed.version = try version(
       options.first { $0.name == "new_version" }?.values.first, among: provider.versions[...])
+    let required = try ScriptExtensionEditor(editor, requiredBy: dependents).requirements(
+      of: name, named: provider.requirements.map { $0.rawValue }, options)
     try AddOnEditor(editor).lock(installed.nameKey, in: schema)
     guard catalog.addOn(provider.oid) == nil else { return try editor.skip(exists, if: ifNotExists) }
     try claimTypeNames(of: installed)
     try editor.save(.addOn(installed))
+    let earth = try provider == .earthdistance ? createEarth(of: installed, cube: required[0]) : nil
     for function in editor.statement.functions.members(of: provider) where !function.isOperator {
-      try create(function, of: installed)
+      try create(function, of: installed, earth: earth)
     }
     if provider == .statementStatistics { try createStatisticsView(of: installed) }
     guard provider == .unaccent else { return }
@@ -56,17 +60,31 @@ struct ExtensionEditor {
     throw SQLError.unsupported("\(command) in the script of an extension", hint: "Use requires in its control file.")
   }
 
-  private func create(_ function: Function, of installed: AddOnDescriptor) throws {
+  private func createEarth(of installed: AddOnDescriptor, cube: AddOnDescriptor) throws -> SQLType {
+    guard cube.oid == BuiltInExtension.cube.oid else {
+      throw SQLError.unsupported("earthdistance beside an extension cube from files", hint: "Install cube again.")
+    }
+    try editor.refresh()
+    let schema = Quoting.identifier(catalog.schema(cube.schema)?.name ?? "")
+    return try DomainEditor(editor).create(
+      member: EarthDistanceFunctions.domainName, of: installed, over: .cube,
+      checks: EarthDistanceFunctions.domainChecks(cubeIn: schema))
+  }
+
+  /// `earth` is the domain of `earthdistance`, if the function belongs to that extension.
+  private func create(_ function: Function, of installed: AddOnDescriptor, earth: SQLType?) throws {
+    let (parameters, result): ([SQLType], SQLType) =
+      earth.map { EarthDistanceFunctions.signature(of: function, earth: $0) } ?? (function.parameters, function.result)
     var routine = RoutineDescriptor(
       oid: try editor.allocateOID(), schema: installed.schema, name: function.name, owner: Role.administratorName,
       kind: .function, language: .c, source: function.name)
     routine.extensionOID = installed.oid
-    routine.parameters = function.parameters.map { RoutineDescriptor.Parameter(name: nil, mode: .input, type: $0) }
+    routine.parameters = parameters.map { RoutineDescriptor.Parameter(name: nil, mode: .input, type: $0) }
     if function.name == BuiltInExtension.statementStatistics.rawValue { routine.parameters[0].name = "showtext" }
     routine.parameters += function.fields.map {
       RoutineDescriptor.Parameter(name: $0.name, mode: .output, type: $0.type)
     }
-    routine.result = function.result
+    routine.result = result
     routine.returnsSet = function.returnsSet
     routine.rows = function.returnsSet ? 1_000 : 0
     routine.volatility =
@@ -116,6 +134,9 @@ struct ExtensionEditor {
         _ = try editor.claim(Syntax.Name(schema: name, name: view.name))
         view.schema = installed.schema
         try editor.save(.view(view))
+      } else if var domain = catalog.typeDescriptor(oid), domain.schema == old {
+        domain.schema = installed.schema
+        try editor.save(.type(domain))
       } else if var dictionary = catalog.addOn(oid), dictionary.schema == old {
         dictionary.schema = installed.schema
         try AddOnEditor(editor).claimName(of: dictionary)
@@ -149,11 +170,15 @@ struct ExtensionEditor {
   }
 
   private func claimTypeNames(of installed: AddOnDescriptor) throws {
-    for type in SQLType.ofExtensions where type.provider?.oid == installed.oid && type.element == nil {
-      try editor.lock([.name(schema: installed.schema, type.name)])
-      guard catalog.type(named: type.name, in: installed.schema) == nil else {
-        throw SQLError(.duplicateObject, "type \"\(type.name)\" already exists")
-      }
+    var names = SQLType.ofExtensions.filter { $0.provider?.oid == installed.oid && $0.element == nil }.map { $0.name }
+    let hasDomain = installed.oid == BuiltInExtension.earthdistance.oid
+    if hasDomain { names.append(EarthDistanceFunctions.domainName) }
+    for name in names {
+      try editor.lock([.name(schema: installed.schema, name)])
+      // A domain also shares its name with indexes and sequences.
+      guard catalog.type(named: name, in: installed.schema) == nil,
+        !hasDomain || catalog.relation(named: name, in: installed.schema) == nil
+      else { throw SQLError(.duplicateObject, "type \"\(name)\" already exists") }
     }
   }
 }

@@ -73,6 +73,7 @@ struct ColumnEditor {
         throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
       }
       let scalar = column.type.element ?? column.type
+      if scalar.isPlanar { try editor.node.require(.fourth, for: "the type \(scalar.displayName)") }
       guard column.collation != .indeterminate else {
         throw SQLError.indeterminateCollation(for: "column \"\(column.name)\"")
       }

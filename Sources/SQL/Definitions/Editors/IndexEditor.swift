@@ -121,6 +121,11 @@ struct IndexEditor {
   private func chooseOperatorClass(
     _ name: String?, for column: inout IndexDescriptor.Column, of type: SQLType, in method: IndexMethod
   ) throws {
+    if type.isPlanar, method == .gist || method == .spgist {
+      throw SQLError.unsupported(
+        "a \(method.rawValue) index on type \(type.displayName)", hint: "Index the coordinates with the extension cube."
+      )
+    }
     let catalog = editor.names.catalog
     if let name {
       let named = try OperatorClass.named(name, method)
@@ -168,7 +173,7 @@ struct IndexEditor {
       try named?.check(accepts: key.type)
       let hasClass = index.method == .gin || named ?? OperatorClass.standard(for: key.type, index.method) != nil
       guard
-        hasClass || index.method == .btree && !key.type.isUnordered || index.method == .hash && !key.type.isEmbedding,
+        hasClass || index.method == .btree && !key.type.isUnordered || index.method == .hash && !key.type.isOnlyOrdered,
         index.method.isInverted ? scheme != nil : key.type.isComparable && key.type.isStorable
       else { throw OperatorClass.missingDefault(for: key.type, index.method) }
     }

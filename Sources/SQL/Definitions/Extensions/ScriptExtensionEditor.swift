@@ -107,10 +107,8 @@ struct ScriptExtensionEditor {
   }
 
   /// Returns the extensions that one requires, and keeps them from being dropped. CASCADE installs those that are missing.
-  private func requirements(of name: String, _ control: ExtensionControl, _ options: [Syntax.Option]) throws
-    -> [AddOnDescriptor]
-  {
-    for other in control.requires where catalog.installedExtension(named: other) == nil {
+  func requirements(of name: String, named required: [String], _ options: [Syntax.Option]) throws -> [AddOnDescriptor] {
+    for other in required where catalog.installedExtension(named: other) == nil {
       guard options.contains(where: { $0.name == "cascade" }) else {
         throw SQLError(
           .undefinedObject, "required extension \"\(other)\" is not installed",
@@ -124,10 +122,10 @@ struct ScriptExtensionEditor {
         other, options.filter { $0.name != "new_version" }, ifNotExists: true, requiredBy: dependents + [name])
       try editor.refresh()
     }
-    let oids: [OID] = control.requires.compactMap { catalog.installedExtension(named: $0)?.oid }
+    let oids: [OID] = required.compactMap { catalog.installedExtension(named: $0)?.oid }
     try editor.depend(on: oids.filter { !$0.isBuiltIn })
     let locked = oids.compactMap { catalog.addOn($0) }
-    guard locked.count == control.requires.count else { throw SQLError.droppedConcurrently }
+    guard locked.count == required.count else { throw SQLError.droppedConcurrently }
     return locked
   }
 
@@ -138,7 +136,7 @@ struct ScriptExtensionEditor {
     _ installed: inout AddOnDescriptor, to version: String, _ files: ExtensionFiles, _ options: [Syntax.Option]
   ) throws {
     let control = try control(of: version, in: files, to: installed.version == nil ? "create" : "update")
-    let required = try requirements(of: installed.name, control, options)
+    let required = try requirements(of: installed.name, named: control.requires, options)
     editor.node.leaveLane()
     let text = try expand(
       files.script(from: installed.version, to: version), control, of: installed, requiring: required)

@@ -84,7 +84,7 @@ struct PartitionClauses {
     guard !value.freeColumns.isEmpty else {
       throw SQLError(.invalidObjectDefinition, "cannot use constant expression as partition key")
     }
-    guard type.isComparable, method != .hash || !type.isEmbedding else {
+    guard type.isComparable, method != .hash || !type.isOnlyOrdered else {
       throw OperatorClass.missingDefault(for: type, method)
     }
     guard method != .hash || PortableHash.supports(type) else {

@@ -208,6 +208,7 @@ extension TypeDescriptor: RestorableObject {
       range?.multirange = map(old.multirange)
       range?.difference = old.difference.map(map)
     }
+    extensionOID = extensionOID.map(map)
     oid = map(oid)
     columns = columns.map { $0.mappingOIDs(map) }
     for (position, check) in checks.enumerated() {
@@ -223,6 +224,8 @@ extension TypeDescriptor: RestorableObject {
       columns.exist(in: other.columns, isSame), other.columns.count(where: { $0.id <= lastColumn }) == columns.count,
       other.lastColumn >= lastColumn, zip(columns, other.columns).allSatisfy({ $0.isNotNull || !$1.isNotNull })
     else { return [] }
+    // The constraints of a member name functions whose OIDs differ between databases.
+    if extensionOID != nil, other.extensionOID == extensionOID { return [(oid, other.oid)] }
     let known = checks.filter { $0.isValidated }.map { $0.expression.text }
     return other.checks.allSatisfy { !$0.isValidated || known.contains($0.expression.text) } ? [(oid, other.oid)] : []
   }

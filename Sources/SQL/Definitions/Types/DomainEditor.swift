@@ -29,6 +29,23 @@ struct DomainEditor {
     try types.add(.type(domain), oid: domain.oid)
   }
 
+  /// Creates a member of a built-in extension, whose name has been claimed. The conditions are SQL.
+  func create(
+    member name: String, of installed: AddOnDescriptor, over base: SQLType, checks: [(name: String, condition: String)]
+  ) throws -> SQLType {
+    var domain = TypeDescriptor(
+      oid: try editor.allocateOID(count: Int(TypeDescriptor.oidCount)), schema: installed.schema, name: name,
+      owner: Role.administratorName, kind: .domain, columns: [ColumnDescriptor(id: 1, name: "value", type: base)])
+    domain.extensionOID = installed.oid
+    for check in checks {
+      _ = try add(Parser.expression(text: check.condition), named: check.name, isValidated: true, to: &domain)
+    }
+    try editor.save(.type(domain))
+    try editor.refresh()
+    guard let type = editor.names.catalog.type(domain.oid) else { throw SQLError.droppedConcurrently }
+    return type
+  }
+
   func alter(_ name: Syntax.Name, _ change: Syntax.DomainChange) throws {
     guard let oid = try TypeEditor(editor).lock(name, kind: .domain)?.oid else { return }
     let tables = try TypeUsers(of: oid, editor).excludeWriters()
@@ -64,6 +81,14 @@ struct DomainEditor {
     guard case .check(let syntax, isNoInherit: false) = constraint.kind else {
       throw SQLError(.invalidObjectDefinition, "check constraints for domains cannot be marked NO INHERIT")
     }
+    return try add(syntax, named: constraint.name, isValidated: constraint.checksExistingRows, to: &domain)
+  }
+
+  private func add(
+    _ syntax: Syntax.Expression, named given: String?, isValidated: Bool, to domain: inout TypeDescriptor
+  )
+    throws -> CheckDescriptor
+  {
     var table = domain.asTable
     let catalog = editor.names.catalog
     let own = table.constraintNames
@@ -72,7 +97,7 @@ struct DomainEditor {
       own.contains(name) || catalog.types(withConstraintNamed: name).contains { $0.schema == schema }
         || catalog.tables(withConstraintNamed: name).contains { $0.schema == schema }
     }
-    let name = constraint.name ?? editor.chooseName(domain.name, [], "check", isTaken: isTaken)
+    let name = given ?? editor.chooseName(domain.name, [], "check", isTaken: isTaken)
     guard !table.constraintNames.contains(name) else {
       throw SQLError(.duplicateObject, "constraint \"\(name)\" for domain \"\(domain.name)\" already exists")
     }
@@ -81,7 +106,7 @@ struct DomainEditor {
       binder.bind(syntax, in: binder.scope(for: table).scope, clause: .check), toBe: .bool, in: "CHECK")
     let check = CheckDescriptor(
       oid: try editor.allocateOID(in: domain.schema), name: name, expression: try binder.stored(condition),
-      isValidated: constraint.checksExistingRows)
+      isValidated: isValidated)
     table.checks.append(check)
     table.sortChecks()
     domain.checks = table.checks

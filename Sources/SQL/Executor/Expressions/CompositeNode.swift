@@ -54,6 +54,8 @@ package enum Composites {
       }
       guard record.fields.element(wrapping: position)?.type == expression.type else { throw Record.mismatch }
       return record.values[position]
+    case .element where expression.arguments[0].type == .point:
+      return PlanePoint(values[0]).coordinate(at: values.dropFirst().map { $0.index })
     case .element: return values[0].array.element(at: values.dropFirst().map { $0.index })
     default: return .array(try values[0].array.slice(bounds(values.dropFirst())))
     }
@@ -88,6 +90,8 @@ package enum Composites {
         values[position] = try apply(steps.dropFirst(), operands, to: values[position], of: fields[position].type)
         new = .record(try Record(fields, values))
       case .element where type == .hstore: new = try HStore.assigning(part, at: operands[operands.startIndex], in: old)
+      case .element(let count) where type == .point:
+        new = try PlanePoint.assigning(part, at: operands.prefix(count).map { $0.index }, in: old)
       case .element(let count) where type == .jsonb:
         new = try JSONB.assigning(
           part.isNull ? .null : part.jsonb, at: operands.prefix(count), in: old.isNull ? nil : old.jsonb)

@@ -15,7 +15,7 @@ enum SpecialScalarFunctions {
     return name == "trunc" || name == "age" || name.utf8.allSatisfy(\.isPunctuation) && !unhidden.contains(name)
   }
 
-  private static let unhidden: [String] = ["<<=", ">>=", "@?", "@@", "#=", "%%", "%#", "<~>", "<%>"]
+  private static let unhidden: [String] = ["<<=", ">>=", "@?", "@@", "#=", "%%", "%#", "<~>", "<%>", "<@>"]
 
   static func add(to table: inout FunctionTable) {
     for (type, prefix) in ordered {
@@ -48,6 +48,8 @@ enum SpecialScalarFunctions {
     HStoreFunctions.addOperators(to: &table)
     LtreeFunctions.addOperators(to: &table)
     EmbeddingFunctions.addOperators(to: &table)
+    PlaneFunctions.add(to: &table)
+    CubeFunctions.addOperators(to: &table)
   }
 
   private static func addLogSequenceNumbers(to table: inout FunctionTable) {

@@ -77,6 +77,13 @@ extension Binder {
     if container == .jsonb {
       return (.element(operands: subscripts.count), try subscripts.map { try jsonSubscript($0, in: scope) }, .jsonb)
     }
+    if container == .point {
+      let operands = try subscripts.map { (item: Syntax.Subscript) -> Expression in
+        guard case .index(let index) = item else { throw SQLError.unsupported("a slice of a point") }
+        return try arraySubscript(index, in: scope)
+      }
+      return (.element(operands: operands.count), operands, .float8)
+    }
     guard let element = container.element else {
       throw SQLError(
         .datatypeMismatch, "cannot subscript type \(container.displayName) because it does not support subscripting")

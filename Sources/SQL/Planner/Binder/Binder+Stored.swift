@@ -125,8 +125,15 @@ extension Binder {
 
   /// Throws 55000 if a node of the previous release could not read a definition with this call.
   func checkCanStore(callOf function: Function) throws {
+    for type in function.parameters + [function.result] { try checkCanUse(type) }
     guard function.definition == nil, Self.functionsOfFourthVersion.contains(function.name) else { return }
     try context.require(.fourth, for: "the function \(function.name) in a definition")
+  }
+
+  /// Throws 55000 for a built-in type that a node of the previous release lacks.
+  func checkCanUse(_ type: SQLType) throws {
+    guard (type.element ?? type).isPlanar, !isInDefinition else { return }
+    try context.require(.fourth, for: "the type \(type.displayName)")
   }
 
   /// Whether the text that is being bound was stored before cluster version 3. It keeps the types that release 1.1 gave it, which has
@@ -262,7 +269,10 @@ extension Binder {
   func baseType(_ name: Syntax.Name) throws -> SQLType? {
     // A later release may have a built-in type with the name of the user's.
     if let reference = storedReference(at: name.location) { return names.catalog.type(of: reference) }
-    if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) { return builtIn }
+    if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) {
+      try checkCanUse(builtIn)
+      return builtIn
+    }
     if isBindingStored {
       return OID(name.name).flatMap(names.catalog.type(definedBy:))
         ?? name.schema.flatMap { OID($0) }.flatMap { _ in names.catalog.providedType(named: name.name) }

@@ -86,6 +86,7 @@ extension Binder {
       return try field(named: name.name, of: argument)
     }
     if isInSystemSchema, let type = SQLType(name: name.name), type.category != .pseudo {
+      try checkCanUse(type)
       // PostgreSQL converts a record to a string only with the syntax of a cast.
       return argument.type.isRow && !isLenient ? nil : try coerce(argument, to: type, in: .explicit)
     }

@@ -41,7 +41,7 @@ struct UserOperators {
     }
     // A dump qualifies the operators of an extension with its schema.
     let hasExtensionOperand = types.contains {
-      $0.isOfLtree || $0.isEmbedding || $0 == .int4Array || $0 == .integerQuery
+      $0.isOfLtree || $0.isEmbedding || $0 == .int4Array || $0 == .integerQuery || $0 == .cube
     }
     if name.schema ?? "pg_catalog" == "pg_catalog" || hasExtensionOperand || BuiltInExtension.hasOperator(name.name) {
       return try builtIn(written, named: name.name, operands, isCollated: isCollated)

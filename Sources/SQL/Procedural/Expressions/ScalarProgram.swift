@@ -80,7 +80,7 @@ final class ScalarProgram {
     case .isDistinct: return ScalarOperation(.isDistinct, try operands())
     case .conditional: return ScalarOperation(.conditional, try operands())
     case .coalesce: return ScalarOperation(.coalesce, try operands())
-    case .element: return ScalarOperation(.element, try operands())
+    case .element where arguments[0].type != .point: return ScalarOperation(.element, try operands())
     default: return ScalarFallback(expression, parameters)
     }
   }

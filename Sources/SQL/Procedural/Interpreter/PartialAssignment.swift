@@ -27,6 +27,7 @@ struct PartialAssignment {
       case .field(let name): try replace(field: name, rest, in: old, shape ?? RowShape(of: declared.type))
       case .subscripts(let keys) where declared.type == .jsonb: try replace(member: keys, rest, in: old)
       case .subscripts(let keys) where declared.type == .hstore: try replace(pair: keys, rest, in: old)
+      case .subscripts(let keys) where declared.type == .point: try replace(coordinate: keys, rest, in: old)
       case .subscripts(let subscripts): try replace(subscripts, rest, in: old, declared)
       }
     return try frame.context.conform(new, to: declared.type)
@@ -72,6 +73,14 @@ struct PartialAssignment {
       try array.setElement(at: indexes, to: apply(rest, to: array.element(at: indexes), type))
     }
     return .array(array)
+  }
+
+  private func replace(coordinate keys: [Target.Subscript], _ rest: ArraySlice<Target.Step>, in old: Datum) throws
+    -> Datum
+  {
+    guard !keys.contains(where: { $0.isSlice }) else { throw SQLError.unsupported("a slice of a point") }
+    let subscripts: [Int] = try keys.compactMap { try $0.upper?.integer(Self.subscriptRole, frame) }
+    return try PlanePoint.assigning(apply(rest, to: .null, DeclaredType(.float8)), at: subscripts, in: old)
   }
 
   private func replace(pair keys: [Target.Subscript], _ rest: ArraySlice<Target.Step>, in old: Datum) throws -> Datum {

@@ -78,6 +78,7 @@ struct BatchCodec {
       }
       try append(array.elements, shape: [Field("", array.elementType)], to: &writer)
     case .embedding(let embedding): write(15, embedding.bytes)
+    case .cube(let cube): write(16, cube.binary)
     case .ranges(let list):
       write(14, list.cuts.map { $0.side.rawValue })
       for cut in list.cuts { try append(cut.value, to: &writer) }
@@ -149,6 +150,7 @@ struct BatchCodec {
     case 8: return try RowCodec.value(reader.readSized(limit: .max), .interval)
     case 9: return try RowCodec.value(reader.readSized(limit: .max), .jsonb)
     case 15: return .embedding(try Embedding(cell: reader.readSized(limit: .max)))
+    case 16: return try RowCodec.value(reader.readSized(limit: .max), .cube)
     case 14:
       let sides: [RangeList.Cut.Side] = try reader.readSized(limit: .max).compactMap { .init(rawValue: $0) }
       guard sides.count.isMultiple(of: 2) else { throw Self.damaged }

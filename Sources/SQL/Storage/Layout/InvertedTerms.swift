@@ -12,6 +12,7 @@ import FSSQLTypes
 ///     text      each trigram
 ///     range     its `Extent`
 ///     ltree     its `LabelTerms`
+///     cube      its place in a `CubeGrid`
 ///
 /// A key starts with the *code* of a term, which has a fixed length. Codes may collide, so every match is checked against its row.
 package struct InvertedTerms {
@@ -22,6 +23,8 @@ package struct InvertedTerms {
     case prefix([UInt8])
     /// A code that starts with these bytes, and continues with an extent that overlaps this one.
     case overlapping(Extent, after: [UInt8])
+    /// A code that starts with these bytes, and continues with the place of a cube that may match.
+    case cubes(CubeSearch, after: [UInt8])
     /// The list is not empty.
     case all([Search])
     /// The number is positive.
@@ -60,6 +63,8 @@ package struct InvertedTerms {
     start = index.columns.count > 1 || index.isExclusion ? [UInt8(truncatingIfNeeded: column + 1)] : []
   }
 
+  private var hashesTerms: Bool { scheme != .extent && scheme != .grid }
+
   /// Some codes may be repeated.
   package func codes(of value: Datum, _ context: any FunctionContext) throws -> [[UInt8]] {
     try value.isNull ? [] : terms(of: value, context).map(code)
@@ -68,7 +73,7 @@ package struct InvertedTerms {
   /// Like `codes`, but it allocates nothing for each trigram.
   package func forEachCode(of value: Datum, _ context: any FunctionContext, visit: ([UInt8]) throws -> Void) throws {
     guard !value.isNull else { return }
-    guard scheme != .extent else { return try codes(of: value, context).forEach(visit) }
+    guard hashesTerms else { return try codes(of: value, context).forEach(visit) }
     var code = blankCode
     func add(_ term: UnsafeRawBufferPointer) throws {
       fill(&code, with: term)
@@ -98,6 +103,7 @@ package struct InvertedTerms {
     case .lexemes: TSVector(value).entries.map { $0.lexeme }
     case .trigrams: try Trigrams(value.bytes, context).distinct
     case .extent: [Extent(value.ranges)?.code ?? Extent.emptyCode]
+    case .grid: [CubeGrid.code(of: value.cube)]
     case .scalar: [KeyCodec.encode(value)]
     }
   }
@@ -108,7 +114,7 @@ package struct InvertedTerms {
   }
 
   private func code(of term: [UInt8]) -> [UInt8] {
-    guard scheme != .extent else { return start + term }
+    guard hashesTerms else { return start + term }
     var code = blankCode
     term.withUnsafeBytes { fill(&code, with: $0) }
     return code
@@ -141,6 +147,7 @@ package struct InvertedTerms {
     let nothing = Search.atLeast(1, of: [])
     guard !operand.isNull else { return nothing }
     guard scheme != .extent else { return hasNestedRanges ? nil : searchExtents(symbol, operand) }
+    guard scheme != .grid else { return searchGrids(symbol, operand) }
     guard scheme != .paths else { return try labelTerms.search(symbol, operand) }
     guard scheme != .integers else { return try searchIntegers(symbol, operand) }
     func each(_ terms: [[UInt8]]) -> [Search] { terms.map { .code(code(of: $0)) } }
@@ -189,6 +196,12 @@ package struct InvertedTerms {
     case "=": return .every(elements) ?? empty
     default: return .every(elements)
     }
+  }
+
+  /// The operand of `<@` can also be a range of cubes.
+  private func searchGrids(_ symbol: String, _ operand: Datum) -> Search? {
+    guard case .cube(let cube) = operand else { return nil }
+    return .cubes(CubeSearch(symbol: symbol, operand: cube), after: start)
   }
 
   private func searchExtents(_ symbol: String, _ operand: Datum) -> Search? {

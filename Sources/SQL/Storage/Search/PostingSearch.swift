@@ -48,6 +48,9 @@ package struct PostingSearch {
     case .code(let code): return try StoredList(.term, code: code, self)
     case .prefix(let code): return try StoredList(.prefix, code: code, self)
     case .overlapping(let extent, let code): return try StoredList(.overlapping(extent), code: code, self)
+    case .cubes(let cubes, let code):
+      let ranges = try cubes.keyRanges(in: index, after: index.keyPrefix(code: code), memory, environment)
+      return try StoredList(.ranges(ranges), code: code, self)
     case .all(let parts):
       let lists = try parts.prefix(Self.requiredListsMax).map(list(for:))
       return lists.count == 1 ? lists[0] : CombinedList(lists.count, of: lists, environment)
@@ -77,6 +80,8 @@ private final class StoredList: PostingList {
     /// These have the entries of several terms, which are not sorted by row.
     case prefix
     case overlapping(Extent)
+    /// The ranges are ascending, and there may be none.
+    case ranges([KeyRange])
   }
 
   private let kind: Kind
@@ -98,7 +103,8 @@ private final class StoredList: PostingList {
     start = search.index.keyPrefix(code: code)
     var ranges = [KeyRange(lower: start, upper: prefixEnd(start))]
     if case .overlapping(let extent) = kind { ranges = extent.keyRanges(after: start) }
-    reader.begin(&ranges, .ifSerializable, search.environment.storage)
+    if case .ranges(let given) = kind { ranges = given }
+    if !ranges.isEmpty { reader.begin(&ranges, .ifSerializable, search.environment.storage) }
   }
 
   private var isSorted: Bool { if case .term = kind { true } else { false } }

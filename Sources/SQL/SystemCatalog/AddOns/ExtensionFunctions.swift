@@ -11,6 +11,8 @@ extension FunctionTable {
     extensions[.ltree] = LtreeFunctions.members
     extensions[.intarray] = IntarrayFunctions.members
     extensions[.vector] = EmbeddingFunctions.members
+    extensions[.cube] = CubeFunctions.members
+    extensions[.earthdistance] = EarthDistanceFunctions.members
     extensions[.statementStatistics] = StatementStatisticsExtension.functions
   }
 

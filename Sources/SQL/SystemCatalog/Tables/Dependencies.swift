@@ -150,6 +150,7 @@ struct Dependencies {
   private mutating func add(_ type: TypeDescriptor) {
     if type.kind == .composite { add(.relation(type.relationOID), on: .type(type.oid), .internal) }
     add(.type(type.oid), onObjects: type.usedFunctions)
+    add(member: .type(type.oid), of: type.extensionOID)
     for column in type.columns {
       let address: Address = type.kind != .composite ? .type(type.oid) : .relation(type.relationOID, column: column.id)
       if column.type.dependency != nil {

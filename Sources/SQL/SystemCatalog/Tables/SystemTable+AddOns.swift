@@ -74,11 +74,13 @@ extension SystemTable {
     BuiltInExtension.allCases.flatMap { provider -> [Row] in
       let installed = view.catalog.addOn(provider.oid)?.version
       let schema: Datum = provider.isRelocatable ? .null : .text(SchemaDescriptor.system.name)
+      let required: [Datum] = provider.requirements.map { Datum.text($0.rawValue) }
+      let requires: Datum = required.isEmpty ? .null : .list(required, of: .name)
       return provider.versions.map { version -> Row in
         [
           "name": .text(provider.rawValue), "version": .text(version), "installed": .bool(version == installed),
           "superuser": .bool(true), "trusted": .bool(provider.isTrusted), "relocatable": .bool(provider.isRelocatable),
-          "schema": schema,
+          "schema": schema, "requires": requires,
           "comment": .text(provider.summary),
         ]
       }

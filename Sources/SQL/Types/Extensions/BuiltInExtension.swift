@@ -16,6 +16,8 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
   case ltree
   case intarray
   case vector
+  case cube
+  case earthdistance
 
   package init?(oid: OID) {
     guard let found = Self.allCases.first(where: { $0.oid == oid }) else { return nil }
@@ -40,20 +42,26 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
     case .ltree: ["1.1", "1.2"]
     case .intarray: ["1.2", "1.3", "1.4", "1.5"]
     case .vector: ["0.8.1"]
+    case .cube: ["1.2", "1.3", "1.4", "1.5"]
+    case .earthdistance: ["1.1"]
     }
   }
 
   package var defaultVersion: String { versions[versions.count - 1] }
   /// Whether a role other than a superuser may install it.
-  package var isTrusted: Bool { self != .statementStatistics && self != .vector }
+  package var isTrusted: Bool { self != .statementStatistics && self != .vector && self != .earthdistance }
   package var isRelocatable: Bool { self != .plpgsql }
+  /// The extensions that have to be installed first.
+  package var requirements: [BuiltInExtension] { self == .earthdistance ? [.cube] : [] }
+  /// Whether release 1.2 lacks it.
+  package var needsFourthVersion: Bool { self == .cube || self == .earthdistance }
 
   /// Whether an extension has an operator with this symbol, which a dump qualifies with the extension's schema. Those on the types of
-  /// `ltree`, `intarray` and `vector` are recognized by their operands instead.
+  /// `ltree`, `intarray`, `vector` and `cube` are recognized by their operands instead.
   package static func hasOperator(_ symbol: String) -> Bool {
     """
     = <> < <= > >= ~ ~* !~ !~* ~~ ~~* !~~ !~~* % <% %> <<% %>> <-> <<-> <->> <<<-> <->>>
-    -> - || ? ?| ?& @> <@ #= %% %# #<# #<=# #># #>=# <~> <%>
+    -> - || ? ?| ?& @> <@ #= %% %# #<# #<=# #># #>=# <~> <%> <@>
     """.split(whereSeparator: \.isWhitespace).contains(symbol[...])
   }
 
@@ -72,6 +80,8 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
     case .ltree: "a type for paths in a tree"
     case .intarray: "functions, operators and indexes for arrays of integers"
     case .vector: "types and indexes for vectors, with their distances"
+    case .cube: "a type for boxes with any number of dimensions"
+    case .earthdistance: "distances on the surface of the earth"
     }
   }
 }
@@ -80,6 +90,7 @@ extension SQLType {
   /// The extension that has to be installed before a statement can name this type.
   package var provider: BuiltInExtension? {
     guard definition == nil, baseOID >= Self.citext.baseOID else { return nil }
+    if baseOID >= Self.cube.baseOID { return .cube }
     if baseOID >= Self.vector.baseOID { return .vector }
     if baseOID >= Self.ltree.baseOID { return isOfLtree ? .ltree : .intarray }
     return baseOID < Self.hstore.baseOID ? .citext : .hstore

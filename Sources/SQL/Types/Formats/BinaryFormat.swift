@@ -38,6 +38,7 @@ package enum BinaryFormat {
       appendHeader(of: array, element: (type.element ?? array.elementType).oid, to: &out)
       for element in array.elements { try appendSized(element, as: array.elementType, to: &out) }
     case .embedding(let embedding): embedding.appendBinary(to: &out)
+    case .cube(let cube): out += cube.binary
     case .ranges(let list): try RangeFormat(type).append(list, to: &out, appendSized: appendSized)
     case .record(let record):
       out.appendBigEndian(Int32(record.values.count))

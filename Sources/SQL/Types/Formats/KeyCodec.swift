@@ -54,6 +54,7 @@ package enum KeyCodec {
       out.append(0xFD)
       for number in array.shape { append(Int64(number), to: &out) }
     case .embedding(let embedding): embedding.appendKey(to: &out)
+    case .cube(let cube): cube.appendKey(to: &out)
     case .ranges(let list): append(list, to: &out)
     case .record(let record):
       // The end stands for any number of nulls, and so sorts last. Adding a field to the type therefore changes no key.

@@ -130,6 +130,8 @@ package enum TextFormat {
       var out: [UInt8] = []
       appendHexadecimal(bytes, to: &out)
       return out
+    case .bytes where type == .point: return PlanePoint(value).text(extraDigits: context.extraFloatDigits)
+    case .bytes where type == .polygon: return try Polygon(value).text(extraDigits: context.extraFloatDigits)
     case .bytes where type.isSpecialScalar: return try SpecialScalars.text(value, as: type)
     case .bytes where type == .tsvector: return TSVector(value).text
     case .bytes where type == .tsquery: return try TSQuery.decode(value)?.text() ?? []
@@ -147,6 +149,7 @@ package enum TextFormat {
     case .interval(let interval): return IntervalText.format(interval, style: context.dateTimeStyle.intervals)
     case .jsonb(let json): return json.text
     case .embedding(let embedding): return embedding.text
+    case .cube(let cube): return cube.text(extraDigits: context.extraFloatDigits)
     case .ranges(let list): return try RangeFormat(type).text(of: list, context)
     case .record(let record):
       return try ArrayText.formatRecord(formatAll(record.values, as: record.fields.map(\.type), context))

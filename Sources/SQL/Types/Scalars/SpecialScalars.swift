@@ -14,12 +14,12 @@ extension SQLType {
 
   /// Whether `SpecialScalars` has the formats and casts of the type.
   package var isSpecialScalar: Bool {
-    // The most common types have lower OIDs, as do `tid`, `xid` and `cid`, which are consecutive.
-    guard baseOID >= Self.cidr.baseOID else { return baseOID &- Self.tid.baseOID < 3 }
+    // The most common types have lower OIDs, as do the planar types and `tid`, `xid` and `cid`, which are consecutive.
+    guard baseOID >= Self.cidr.baseOID else { return baseOID &- Self.tid.baseOID < 3 || isPlanar }
     switch self {
     case .xid8, .snapshot, .txidSnapshot: return true
     case .cidr, .macaddr8, .money, .macaddr, .inet, .timetz, .bit, .varbit, .lsn, .jsonpath, .hstore: return true
-    case .aclitem: return true
+    case .aclitem, .cube: return true
     default: return baseOID >= Self.ltree.baseOID && (isExtensionScalar || isEmbedding)
     }
   }
@@ -27,7 +27,7 @@ extension SQLType {
 
 /// The formats and casts of the special-purpose types (Docs/Decisions/0146).
 ///
-/// Only the embeddings have a case of `Datum` to themselves. `money`, `xid` and `cid` are integers, and each of the others is a string of bytes that
+/// Only the embeddings and `cube` have a case of `Datum` to themselves. `money`, `xid` and `cid` are integers, and each of the others is a string of bytes that
 /// compares as the values do. Sorting, hashing, keys and spilling therefore need not know these types.
 package enum SpecialScalars {
   // MARK: Formats
@@ -45,6 +45,9 @@ package enum SpecialScalars {
     case .lsn: return try LogSequenceNumber(text: text).datum
     case _ where type.isTransactionType: return try TransactionTypes.parse(text, as: type)
     case .hstore: return try HStore(text: text).datum()
+    case .point: return try PlanePoint(text: text).datum
+    case .polygon: return try Polygon(text: text).datum
+    case .cube: return .cube(try Cube(text: text))
     case _ where type.isExtensionScalar: return try ExtensionScalars.parse(text, as: type)
     default:
       let canonical = try JSONPath(text: text).text()
@@ -100,6 +103,8 @@ package enum SpecialScalars {
     case .bit, .varbit: return .bytes(try BitString.read(from: &reader))
     case _ where type.isTransactionType: return try TransactionTypes.read(type, from: &reader)
     case .hstore: return try HStore(from: &reader).datum()
+    case .polygon: return try Polygon(from: &reader).datum
+    case .cube: return .cube(try Cube(from: &reader))
     case _ where type.isExtensionScalar: return try ExtensionScalars.read(type, from: &reader)
     case .jsonpath:
       guard try reader.read(UInt8.self) == JSONPath.binaryVersion else { throw BinaryReader.invalid }

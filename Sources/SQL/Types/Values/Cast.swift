@@ -73,6 +73,7 @@ package enum Cast {
     if target == .timetz || target == .aclitem { return true }
     guard source.category == .string || target.category == .string else { return false }
     if [.date, .timestamp, .interval, .bytea].contains(source) || target == .interval { return true }
+    if source.isPlanar || source == .cube { return true }
     if source == .oid || target == .oid { return false }
     return source == .record || source.isFloat || source.isOID || target.isOID || target.category == .dateTime
   }
@@ -133,7 +134,7 @@ package enum Cast {
       return .array(array)
     case .ranges: return value
     case .record(let record): return .record(try convert(record, to: target, context))
-    case .null, .caseless, .collated, .padded, .embedding: preconditionFailure("the cast exists")
+    case .null, .caseless, .collated, .padded, .embedding, .cube: preconditionFailure("the cast exists")
     }
   }
 

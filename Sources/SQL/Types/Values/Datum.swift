@@ -29,6 +29,7 @@ import FSEncoding
   indirect case ranges(RangeList)
   /// A `vector`, a `halfvec` or a `sparsevec`.
   case embedding(Embedding)
+  indirect case cube(Cube)
 
   package static func text(_ text: String) -> Datum { .bytes(Array(text.utf8)) }
   @inlinable package static func integer(_ value: some BinaryInteger) -> Datum { .int(Int64(value)) }
@@ -57,6 +58,7 @@ import FSEncoding
   package var record: Record { if case .record(let value) = self { value } else { mismatch() } }
   package var ranges: RangeList { if case .ranges(let value) = self { value } else { mismatch() } }
   package var embedding: Embedding { if case .embedding(let value) = self { value } else { mismatch() } }
+  package var cube: Cube { if case .cube(let value) = self { value } else { mismatch() } }
   package var string: String { String(utf8: bytes) }
   @inlinable package var bytes: [UInt8] {
     switch self {
@@ -80,6 +82,7 @@ import FSEncoding
     case .collated(let value, let key): 48 + value.byteCount + key.byteCount
     case .ranges(let list): list.byteCount
     case .embedding(let value): 48 + value.bytes.count
+    case .cube(let cube): cube.byteCount
     }
   }
 
@@ -103,6 +106,7 @@ import FSEncoding
     case (.record(let a), .record(let b)): Datum.compare(a.values, b.values)
     case (.ranges(let a), .ranges(let b)): a.compare(b)
     case (.embedding(let a), .embedding(let b)): a.compare(b)
+    case (.cube(let a), .cube(let b)): a.compare(b)
     case (.collated(_, let a), .collated(_, let b)): a.compare(b)
     // Only the fields of anonymous records can differ, because their types are not known in advance.
     default: rank - other.rank
@@ -126,6 +130,7 @@ import FSEncoding
     case .collated(_, let key): key.rank
     case .ranges: 13
     case .embedding: 14
+    case .cube: 15
     }
   }
 
@@ -151,6 +156,7 @@ import FSEncoding
     case (.ranges(let a), .ranges(let b)):
       a.cuts.elementsEqual(b.cuts) { $0.side == $1.side && $0.value.isIdentical(to: $1.value) }
     case (.embedding(let a), .embedding(let b)): a.bytes == b.bytes
+    case (.cube(let a), .cube(let b)): a.isIdentical(to: b)
     case (.collated(let a, _), .collated(let b, _)): a.isIdentical(to: b)
     default: self == other
     }
@@ -180,7 +186,7 @@ extension Datum: Hashable, Comparable {
     case .record(let record): hasher.combine(record.values)
     case .collated(_, let key): hasher.combine(key)
     case .ranges(let list): hasher.combine(list.cuts)
-    case .embedding: KeyCodec.encode(self).withUnsafeBytes { hasher.combine(bytes: $0) }
+    case .embedding, .cube: KeyCodec.encode(self).withUnsafeBytes { hasher.combine(bytes: $0) }
     }
   }
 }

@@ -129,6 +129,7 @@
     case composite = "C"
     case dateTime = "D"
     case enumeration = "E"
+    case geometric = "G"
     case network = "I"
     case number = "N"
     case pseudo = "P"
@@ -224,6 +225,8 @@
     Info(.money, "money", nil, 8, .number, array: 791),
     Info(.lsn, "pg_lsn", nil, 8, .user, array: 3221),
     Info(.jsonpath, "jsonpath", nil, -1, .user, array: 4073),
+    Info(.point, "point", nil, 16, .geometric, array: 1017),
+    Info(.polygon, "polygon", nil, -1, .geometric, array: 1027),
     Info(.anyEnum, "anyenum", nil, 4, .pseudo),
     Info(.any, "any", "\"any\"", 4, .pseudo),
     Info(.anyArray, "anyarray", nil, -1, .pseudo),
@@ -272,9 +275,11 @@
     Info(SQLType(15_543), "_halfvec", "halfvec[]", -1, .array, element: .halfvec),
     Info(.sparsevec, "sparsevec", nil, -1, .user, array: 15_545),
     Info(SQLType(15_545), "_sparsevec", "sparsevec[]", -1, .array, element: .sparsevec),
+    Info(.cube, "cube", nil, -1, .user, array: 15_547),
+    Info(SQLType(15_547), "_cube", "cube[]", -1, .array, element: .cube),
   ]
 
-  private static let byOID: [Info?] = (all + extensionInfos).reduce(into: Array(repeating: nil, count: 15_546)) {
+  private static let byOID: [Info?] = (all + extensionInfos).reduce(into: Array(repeating: nil, count: 15_548)) {
     $0[Int($1.type.oid)] = $1
   }
 
@@ -337,7 +342,7 @@
     if let definition { return definition.isComparable }
     let base = element ?? self
     return base != .json && base != .jsonpath && base != .refcursor && base != .void && base != .snapshot
-      && base != .txidSnapshot && !base.isExtensionQuery
+      && base != .txidSnapshot && !base.isExtensionQuery && !base.isPlanar
   }
   package var isTextSearch: Bool { self == .tsvector || self == .tsquery || self == .regconfig }
 

@@ -27,7 +27,7 @@ extension VectorType {
     case .float: self = .float
     case .bytes: self = .bytes
     case .padded: self = .padded
-    case .null, .caseless, .collated, .interval, .jsonb, .array, .ranges, .record, .embedding: return nil
+    case .null, .caseless, .collated, .interval, .jsonb, .array, .ranges, .record, .embedding, .cube: return nil
     }
   }
 

@@ -71,7 +71,7 @@ final class KeyEncoder {
         keys.append(integer: Int64(dimension.lowerBound))
       }
       append(array.elements)
-    case .ranges, .embedding: KeyCodec.encode(value).withUnsafeBytes { keys.append(bytes: $0) }
+    case .ranges, .embedding, .cube: KeyCodec.encode(value).withUnsafeBytes { keys.append(bytes: $0) }
     case .record(let record):
       begin(.record)
       append(record.values)
@@ -101,7 +101,7 @@ final class KeyEncoder {
       case .bytes, .caseless: begin(.bytes)
       case .padded: begin(.padded)
       case .numeric: begin(.numeric)
-      case .null, .collated, .interval, .jsonb, .array, .ranges, .record, .embedding: begin(.nested)
+      case .null, .collated, .interval, .jsonb, .array, .ranges, .record, .embedding, .cube: begin(.nested)
       }
       append(value)
     }
