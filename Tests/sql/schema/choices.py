@@ -26,11 +26,15 @@ VALUES = {
     "double precision": ("'-0'", "0", "1", "2.5", "'NaN'"),
     "timestamp with time zone": ("'2020-01-01 00:00+00'", "'2020-01-02 12:00+00'", "'infinity'"),
     "bytea": ("'1'", "'a'", "'longer'"),
+    "cube": ("'(0,0),(2,2)'", "'(1,1)'", "'(1,1),(3,1)'", "'(2,-1)'", "'(5e9,5),(4,4)'"),
+    "point": ("'(0,0)'", "'(1,1)'", "'(2.5,-1)'"),
+    "polygon": ("'((0,0))'", "'((0,0),(2,0),(0,2))'", "'((1,1),(3,1),(3,-2))'"),
     "jsonb": ("'1'", "'[1, 2]'", "'{\"k\": 1}'", "'{\"k\": 2}'"),
 }
 FAMILIES = {"smallint": "integer", "bigint": "integer", "int": "integer", "character varying": "text", "varchar": "text", "character": "text"}
 PLAIN_TYPES = ("int", "int", "bigint", "smallint", "text", "varchar(3)", "varchar(10)", "numeric", "numeric(4,1)")
 RICH_TYPES = ("boolean", "date", "integer[]", "int4range", "jsonb", "double precision", "timestamp with time zone", "bytea", "char(3)")
+GEOMETRIC_TYPES = ("cube", "cube", "cube", "point", "polygon")
 
 COLLATIONS = ('"C"', '"POSIX"', '"und-x-icu"')
 
@@ -141,6 +145,8 @@ class Choices:
             return self.pick(self.catalog.types) + self.maybe("[]", 0.25, "nested types")
         if (tables := self.catalog.of_kind("rv")) and self.chance(0.08, "nested types"):
             return self.pick(tables).name
+        if self.chance(0.3, "geometry"):
+            return self.pick(GEOMETRIC_TYPES)
         return self.pick(RICH_TYPES if self.chance(0.4, "rich types") else PLAIN_TYPES)
 
     # -- values and expressions
@@ -206,6 +212,8 @@ class Choices:
             return f"{self.pick(functions)}({name}) <> {self.constant(column)}"
         if self.chance(0.12):
             return f"{name} is not null" if mostly_true else f"{name} is {self.maybe('not ')}null"
+        if not mostly_true and (condition := self.geometric_condition(column, name)):
+            return condition
         operator = self.one("<>", "<>", "<>", "<=", ">=") if mostly_true else self.one("=", "=", "<>", "<", ">=")
         if not mostly_true and self.of_family([column], "integer[]", "int4range", "jsonb"):
             operator = "@>"
@@ -213,6 +221,18 @@ class Choices:
         if self.chance(0.15):
             return f"({text} {self.one('or', 'or', 'and')} {self.predicate(columns, prefix, mostly_true)})"
         return text
+
+    def geometric_condition(self, column, name):
+        """Returns a condition on a shape, or on the place for a number that `on_earth` gives. Returns None for the usual conditions."""
+        family = self.family(column.type)
+        if family == "integer" and self.chance(0.2, "geometry"):
+            return f"earth_box({on_earth(self.constant(column))}, {self.one(1, 200000)}) @> {on_earth(name)}"
+        if family == "cube" and self.chance(0.7):
+            return f"{name} {self.one('@>', '<@', '&&')} {self.typed_constant(column)}"
+        if family in ("point", "polygon"):
+            point = f"{self.pick(VALUES['point'])}::point"
+            return f"{name} @> {point}" if family == "polygon" else self.one(f"{name} ~= {point}", f"{name} <-> {point} < 2")
+        return None
 
     def where(self, relation):
         """Returns a WHERE clause or nothing. Statements often repeat a clause, so that they meet at the same rows."""
@@ -224,6 +244,10 @@ class Choices:
             clause = self.maybe(f" where {self.predicate(relation.columns)}", 0.8)
         self._conditions[relation.name] = clause
         return clause
+
+
+def on_earth(number):
+    return f"ll_to_earth({number}, 7)"
 
 
 def listed(columns):

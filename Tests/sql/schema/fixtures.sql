@@ -1,5 +1,11 @@
 -- The objects that all programs share. Both servers run this file once.
 create extension btree_gist schema pg_catalog;
+-- Release 1.2 lacks this one.
+do $$ begin
+  if exists (select from pg_available_extensions where name = 'earthdistance') then
+    create extension earthdistance schema pg_catalog cascade;
+  end if;
+end $$;
 create role u1;
 create role u2;
 create schema tester;

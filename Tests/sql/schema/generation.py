@@ -22,6 +22,8 @@ ONLY_ROWS = {Purpose.ROWS: 1}
 ODDS_OF_REWRITES = 0.3
 # The share of the programs that store texts of 2 to 20 KB.
 ODDS_OF_MEDIUM_VALUES = 0.15
+# The share of the programs that have cubes, points and polygons.
+ODDS_OF_GEOMETRY = 0.15
 # A program has each feature with the probability 0.5, except for those that many others need, and those that exclude others.
 ODDS = {"transactions": 0.85, "foreign keys": 0.7, "partitions": 0.65, "deferral": 0.6, "policies": 0.3, "temporary": 0.25, "row API": 0.35,
         "many rows": 0.04, "large values": 0.06, "sharding": 0.15, "extended protocol": 0.3, "namesakes": 0.3, "collations": 0.3}
@@ -52,6 +54,9 @@ class Generator:
         # This choice has its own generator, so that the seeds without the feature keep their programs.
         if random.Random(f"{seed} medium values").random() < ODDS_OF_MEDIUM_VALUES:
             features.add("medium values")
+        # Release 1.2 has neither jobs nor these types.
+        if has_jobs and random.Random(f"{seed} geometry").random() < ODDS_OF_GEOMETRY:
+            features |= {"geometry", "indexes"}
         features = features | {"one session"} if sessions == 1 else features - FEATURES_OF_ONE_SESSION | {"trail"}
         self._choose = Choices(self._random, features)
         self._choose.catalog = Catalog(self._connection)

@@ -1,7 +1,7 @@
 """Constraints and indexes."""
 
 from ..catalog import unqualified
-from ..choices import Inapplicable, listed
+from ..choices import Inapplicable, listed, on_earth
 from .registry import Purpose, operation
 
 
@@ -131,9 +131,13 @@ def set_constraints(choose):
 def create_index(choose):
     table = choose.relation("rpm")
     keys = [choose.expression(table.columns) if choose.chance(0.25) else column for column in choose.some(table.columns, 3)]
-    methods = {"integer[]": ("gin",), "jsonb": ("gin",), "int4range": ("gist", "spgist"), "text": ("hash", "spgist", "brin")}
+    methods = {"integer[]": ("gin",), "jsonb": ("gin",), "int4range": ("gist", "spgist"), "text": ("hash", "spgist", "brin"),
+               "cube": ("gist",), "point": ("hash",), "polygon": ("hash",)}
     is_unique = choose.chance(0.3)
-    if not is_unique and choose.chance(0.4):
+    if not is_unique and choose.chance(0.4, "geometry"):
+        column = choose.pick(choose.of_family(table.columns, "integer", "cube"))
+        definition = f"using gist ({column.name if choose.family(column.type) == 'cube' else on_earth(column.name)})"
+    elif not is_unique and choose.chance(0.4):
         definition = f"using {choose.pick(methods.get(choose.family(keys[0].type), ('hash', 'brin', 'gist')))} ({keys[0].name})"
     else:
         definition = f"({', '.join(key.name + choose.one('', '', '', ' desc', ' nulls first') for key in keys)})"
