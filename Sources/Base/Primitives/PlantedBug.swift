@@ -195,6 +195,8 @@
     case uncommittedPlanShared = "uncommitted-plan-shared"
     /// A plan is used for other literals although it depends on their values.
     case planIgnoresLiterals = "plan-ignores-literals"
+    /// A partial index that a hint names is read although it lacks some of the matching rows.
+    case hintIgnoresIndexPredicate = "hint-ignores-index-predicate"
     /// A deletion does not invalidate the cached results of its table.
     case deletionKeepsCache = "deletion-keeps-cache"
     /// A cached result is used although a prepared transaction has changed its table.

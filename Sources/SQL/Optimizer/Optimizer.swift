@@ -1,11 +1,13 @@
 import FSSQLPlanner
+import FSSQLSyntax
 import FSSQLTypes
 
 /// Runs the phases of optimization on a statement (Docs/Decisions/0177).
 package enum Optimizer {
   /// Changes a plan that the binder has just made, and returns it. `literals` is the binder's tracker.
   package static func optimize(
-    _ statement: StatementPlan, literals: LiteralTracker? = nil, isCursor: Bool = false, _ context: any PlanningContext
+    _ statement: StatementPlan, literals: LiteralTracker? = nil, isCursor: Bool = false, hints: PlanHints? = nil,
+    _ context: any PlanningContext
   ) throws -> StatementPlan {
     guard let memory = statement.memory else { preconditionFailure("the plan has not been shared") }
     let environment = RuleEnvironment(statement, charging: memory, literals: literals, context)
@@ -14,6 +16,7 @@ package enum Optimizer {
     let parts = try ColumnPruner.prune(environment)
     try LogicalRules.apply(to: parts, environment)
 
+    environment.hints = hints.map { StatementHints($0, for: parts) }
     let planner = PhysicalPlanner(environment)
     // The readers of a common table need its estimates, but derive their facts from its logical plan.
     let commonTables = parts.commonTables.sorted { $0.height < $1.height }
@@ -32,6 +35,8 @@ package enum Optimizer {
 
     statement.columns = environment.columns.all
     statement.appliedRules.formUnion(environment.rules.applied)
+    statement.id = PlanIdentifier.identifier(of: parts)
+    statement.hintReport = try environment.hints?.report(on: parts, context)
     StatementTraits.derive(for: statement, subqueries: parts.subqueries, commonTables: parts.commonTables)
     if context.validatesPlans { try PlanValidator.check(statement) }
     return statement

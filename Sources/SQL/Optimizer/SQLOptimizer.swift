@@ -17,6 +17,7 @@
 // - Access/: chooses the indexes and ranges of a scan. A partition's scan is planned only when the executor reaches it.
 // - Joins/: the search for the order and the methods of joins.
 // - Ordering/: derives goals, finds the order of a plan, and lets limits end work early.
+// - Hints/: narrows the choice of accesses and joins to what a statement's hints ask for.
 // - Estimates/: row counts from statistics, and costs.
 // - Pushdown/: compiles the filters and aggregates that shards can compute.
 // - SystemTables/: finds the rows of system tables by their keys.
@@ -24,7 +25,7 @@
 // Invariants, besides those of SQLPlanner:
 //
 // 1. A statement has the same result with any `OptimizerRule` turned off.
-// 2. A goal or an estimate affects only the choice between correct plans.
+// 2. A goal, an estimate or a hint affects only the choice between correct plans.
 // 3. Only `SecurityBarrier` moves a condition below a policy or a security barrier, or into the filter of a scan below one.
 // 4. A statement that locks rows rechecks a changed row against its original conditions.
 // 5. A plan that is correct only for some literals or parameters records that with `LiteralTracker`.

@@ -22,6 +22,7 @@
 // - Binder/ and Literals/: the steps above.
 // - Definitions/: how the text of a view, a policy or a standard body keeps its meaning.
 // - Pushdown/: the parts of a plan that shards compute.
+// - PlanHints/: what hints allow for a scan, and which of them a plan follows.
 // - Collations/: how expressions and plans obey collators.
 // - Merge/ and Partitions/: MERGE, and the plans of partitions, which the executor requests as it reaches them.
 // - Mirror/: the expressions with which the executor fills the new storage of an online rewrite.

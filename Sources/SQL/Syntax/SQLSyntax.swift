@@ -13,6 +13,7 @@
 // - Library/: the calls of libpg_query, and what precedes and follows them. `LongStrings` keeps long string constants away from it.
 // - Parser/: the conversion of each family of nodes. `StatementShape` recognizes, without parsing, texts that differ only in their
 //   literals.
+// - PlanHints/: finds and parses the comments with hints for plans.
 // - Tree/: the syntax tree, and the options that statements share with the catalog, such as `ForeignKeyOptions`.
 //
 // # Invariants

@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLPlanner
+import FSSQLSyntax
 import FSSQLTypes
 
 /// Chooses the indexes for a scan, and the parts of them to read (Docs/Decisions/0181).
@@ -16,7 +17,7 @@ struct AccessChooser {
     var cost: PlanCost
   }
 
-  private let builder: PathBuilder
+  private var builder: PathBuilder
   private let restrictions: Restrictions
 
   /// Further ORs are left to the filter.
@@ -36,14 +37,21 @@ struct AccessChooser {
 
   /// Returns the scan with the access that meets the goal most cheaply, and the cost of that scan alone.
   func choose(_ goal: PlanGoal = PlanGoal()) -> (scan: Scan, cost: PlanCost) {
-    let paths = paths(for: goal)
+    for constraint in builder.scan.constraint?.relaxations ?? [] {
+      var chooser = self
+      chooser.builder.constraint = constraint
+      let allowed = chooser.paths(for: goal).filter { chooser.accepts($0, goal, under: constraint) }
+      if !allowed.isEmpty { return chooser.choose(among: allowed, goal) }
+    }
+    return choose(among: paths(for: goal), goal)
+  }
+
+  private func choose(among paths: [AccessPath], _ goal: PlanGoal) -> (scan: Scan, cost: PlanCost) {
     var candidates = paths.indices.map { candidate(paths[$0], at: $0, goal) }
     if paths.count > 1, !goal.isLimited { discountNarrowIndexes(&candidates, paths) }
     let best = candidates.count == 1 ? candidates[0] : cheapest(of: candidates, paths, goal)
     var scan = builder.scan
-    scan.access = paths[best.position].access
-    scan.access.isBackward = best.match.isBackward
-    scan.access.providesOrder = !best.match.keys.isEmpty
+    scan.access = paths[best.position].access.ordered(as: best.match)
     scan.isIndexOnly = best.isIndexOnly
     if let tree = scan.partitions {
       scan.prune(tree, by: restrictions.conditions, order: goal.isLimited ? goal.order : [])
@@ -58,16 +66,21 @@ struct AccessChooser {
     var plain: [(rule: IndexRule, path: AccessPath)] = []
     for rule in builder.scan.indexes {
       guard let path = builder.path(in: rule, restrictions) else { continue }
-      if path.access.isOnePrimaryKey, builder.estimator.disabled.isEmpty { return [path] }
+      if path.access.isOnePrimaryKey, builder.estimator.disabled.isEmpty, builder.constraint == nil { return [path] }
       plain.append((rule, path))
     }
 
     var paths: [AccessPath] = []
-    if !plain.contains(where: { $0.path.access.index == nil }) || builder.estimator.disabled.contains(.indexScan) {
+    if !plain.contains(where: { $0.path.access.index == nil }) || builder.estimator.disabled.contains(.indexScan)
+      || builder.constraint != nil
+    {
       paths.append(builder.estimate(Access(), predicate: []))
     }
     // The caller supplies only those lists of a batch that it finds in the prefix of the access.
     let hasBatch = restrictions.all.contains { builder.estimator.batchList($0.value) != nil }
+    if builder.constraint?.required == .bitmap, !hasBatch {
+      paths += plain.filter { $0.path.isRestricted && !$0.path.access.findsRowKeys }.map { $0.path.asBitmap }
+    }
     guard !hasBatch, !plain.contains(where: { $0.path.access.readsOneRow }) else {
       return paths + plain.map { $0.path }
     }
@@ -131,9 +144,39 @@ struct AccessChooser {
 
   // MARK: - Comparing paths
 
+  private func accepts(_ path: AccessPath, _ goal: PlanGoal, under constraint: ScanConstraint) -> Bool {
+    let candidate = candidate(path, at: 0, goal)
+    if let index = path.access.index, !path.isRestricted, candidate.match.keys.isEmpty {
+      guard candidate.isIndexOnly, mayReadWithoutNeed(index) else { return false }
+    }
+    let access = path.access.ordered(as: candidate.match)
+    return constraint.accepts(access, isIndexOnly: candidate.isIndexOnly, of: builder.scan.table)
+  }
+
+  /// Whether a hint may have all entries of a covering index read, although no condition and no order needs that index.
+  ///
+  /// The order of the rows must not reveal a column that the statement does not read, and to which its role may have no right. The
+  /// index must also be certain to be readable, which it is not in the past, or with a collator that may have changed.
+  private func mayReadWithoutNeed(_ index: IndexDescriptor) -> Bool {
+    guard !builder.estimator.readsPast, !index.hasCollators, index.expressionCollators == nil else { return false }
+    let read = builder.scan.positions.map { builder.scan.table.columns[$0].id }
+    return read.isEmpty || index.columns.allSatisfy { read.contains($0.id) }
+  }
+
   private func candidate(_ path: AccessPath, at position: Int, _ goal: PlanGoal) -> Candidate {
-    let disabled = builder.estimator.disabled
-    let match = path.access.match(goal.order, in: builder.scan, given: restrictions.conditions)
+    var disabled = builder.estimator.disabled
+    var match = path.access.match(goal.order, in: builder.scan, given: restrictions.conditions)
+    if let constraint = builder.constraint {
+      // A hint overrides the settings.
+      if constraint.required != nil { disabled = [] }
+      if !constraint.allowsIndexOnly { disabled.insert(.indexOnlyScan) }
+      // A sequential scan reads forward.
+      if match.isBackward, path.access.index == nil, path.access.isWhole,
+        !constraint.accepts(path.access.ordered(as: match), isIndexOnly: false, of: builder.scan.table)
+      {
+        match = OrderMatch()
+      }
+    }
     var isIndexOnly = false
     if !builder.scan.returnsStoredRow, !disabled.contains(.indexOnlyScan), let index = path.access.index {
       let covered = index.coveredPositions(in: builder.scan.table)
@@ -185,5 +228,14 @@ struct AccessChooser {
   private static func method(of path: AccessPath, isOrdered: Bool) -> PlanMethods {
     guard path.isRestricted || isOrdered else { return .sequentialScan }
     return path.access.search != nil || path.access.combination != nil ? .invertedScan : .indexScan
+  }
+}
+
+extension Access {
+  fileprivate func ordered(as match: OrderMatch) -> Access {
+    var access = self
+    access.isBackward = match.isBackward
+    access.providesOrder = !match.keys.isEmpty
+    return access
   }
 }

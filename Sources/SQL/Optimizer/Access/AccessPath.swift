@@ -1,3 +1,4 @@
+import FSPrimitives
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSyntax
@@ -33,6 +34,13 @@ struct AccessPath {
     return PlanCost(startup: startup, total: startup + seeking + rows * perRow)
   }
 
+  /// The path that collects the keys of the same rows first, and then reads them in the order of the table.
+  var asBitmap: AccessPath {
+    var path = Self.combining(.union, [self], conditions: conditions, rows: rows)
+    path.access.rules = access.rules
+    return path
+  }
+
   /// Returns the path that reads the rows whose keys a combination of others finds.
   static func combining(_ kind: Access.Combination.Kind, _ parts: [AccessPath], conditions: [Expression], rows: Double)
     -> AccessPath
@@ -51,6 +59,8 @@ struct AccessPath {
 struct PathBuilder {
   let scan: Scan
   let estimator: Estimator
+  /// That of the scan, or one of its relaxations.
+  var constraint: ScanConstraint?
 
   /// A table that was small when it was analyzed may have grown since, so reading all of it is never taken to be cheap.
   var tableRows: Double { max(estimator.rows(of: scan), Cost.tableRowsMin) }
@@ -58,6 +68,12 @@ struct PathBuilder {
   /// Returns nil if the index lacks some matching rows, or needs a condition and has none.
   func path(in rule: IndexRule, _ restrictions: Restrictions, _ options: KeyMatcher.Options = .init()) -> AccessPath? {
     guard !rule.index.isNewerThanSnapshot, !rule.index.method.isApproximate else { return nil }
+    guard constraint?.permits(rule.index) != false else { return nil }
+    #if PLANTED_BUGS
+      if PlantedBug.hintIgnoresIndexPredicate.isPlanted, constraint?.indexes.isEmpty == false, !rule.predicate.isEmpty {
+        return estimate(Access(index: rule.index), predicate: rule.predicate)
+      }
+    #endif
     var multiplying = options
     multiplying.multipliesLists = estimator.rules.allows(.listProduct)
     let access =

@@ -21,10 +21,12 @@ package struct LeafScanPlanner {
     scan.partitions = nil
     scan.pruning = nil
     scan.pushdown = nil
+    if let constraint = whole.constraint { scan.constraint = constraint.inherited(by: leaf, in: tree) }
     let access = whole.access
     let isOrdered = whole.pruning?.order.isEmpty == false
     let isBinding = isOrdered || access.ranking != nil || access.isPoint || access.prefix.contains { $0.isList }
-    if !isBinding, !conditions.isEmpty, leaf.allIndexes.contains(where: { $0.inheritedFrom == nil }) {
+    let isHinted = whole.constraint?.names(anIndexOf: leaf) == true
+    if !isBinding, !conditions.isEmpty, isHinted || leaf.allIndexes.contains(where: { $0.inheritedFrom == nil }) {
       scan = try choosingIndex(for: scan, by: conditions, context)
     } else if access.storedKey == nil, access.index != nil || !access.isWhole || isOrdered {
       scan.access = try inherited(access, by: leaf)

@@ -7,6 +7,7 @@ struct ScanPlanner {
 
   func plan(_ original: Scan, _ given: [Expression], _ goal: PlanGoal) throws -> Plan {
     var scan = original
+    if let hints = planner.environment.hints { scan.constraint = hints.scanConstraints[scan.alias] }
     let folder = planner.environment.folder
     planner.estimator.add(Plan(.scan(scan)))
     try scan.table.checkIsPopulated()

@@ -32,14 +32,42 @@ struct JoinMethods {
     let penalty = step.keys.isEmpty ? 0 : disabled.penalty(for: .hashJoin)
     step.cost = hashing(right, streaming: left, step).delayed(by: penalty)
     if !keepsOrder, mayHash(left, streaming: right, step) {
-      var cost = hashing(left, streaming: right, step).delayed(by: penalty)
-      if !step.kind.returnsPairs { cost.startup = cost.total }
-      offer(.hashResult, cost, to: &step)
+      offer(.hashResult, hashingResult(left, right, step).delayed(by: penalty), to: &step)
     }
     // Distinct rows are read once.
     guard step.kind == inputs.graph.inputs[input].kind else { return }
     if !step.keys.isEmpty, try offerLookup(to: &step, left, right) == .mandatory { return }
     try offerParameterizedScan(to: &step, left)
+  }
+
+  /// Returns a step with each method that is correct for it, however much it costs.
+  func alternatives(to step: JoinStep, _ left: Side, _ right: Side) throws -> [JoinStep] {
+    let input = inputs.graph.inputs[step.input]
+    guard !input.isLateral else { return [] }
+    var found: [JoinStep] = []
+    func add(_ base: JoinStep, _ method: JoinStep.Method, _ cost: PlanCost) {
+      var other = base
+      other.method = method
+      other.cost = cost
+      found.append(other)
+    }
+    var testing = step
+    testing.testsKeys = true
+    testing.candidates = left.rows * right.rows
+    for base in step.keys.isEmpty ? [testing] : [step, testing] {
+      add(base, .hashInput, hashing(right, streaming: left, base))
+      if !keepsOrder, step.kind == .inner || !base.testsKeys && inputs.planner.rules.allows(.hashLeftInput) {
+        add(base, .hashResult, hashingResult(left, right, base))
+      }
+    }
+    guard step.kind == input.kind else { return found }
+    if !step.keys.isEmpty, let lookup = try inputs.lookup(in: step.input, by: step.keys) {
+      add(step, .lookup(lookup), cost(of: lookup, step, left))
+    }
+    if let scan = try inputs.parameterizedScan(of: step.input, by: step.keys + step.conditions) {
+      add(step, .parameterized(scan), cost(of: scan, step, left))
+    }
+    return found
   }
 
   /// Sets a method that the caller requires.
@@ -70,8 +98,14 @@ struct JoinMethods {
     streamed.cost.adding(probing(streamed.rows, step)).delayed(by: hashed.cost.total + hashed.rows * Cost.hashedRow)
   }
 
+  private func hashingResult(_ left: Side, _ right: Side, _ step: JoinStep) -> PlanCost {
+    let cost = hashing(left, streaming: right, step)
+    return step.kind.returnsPairs ? cost : PlanCost(blocking: cost.total)
+  }
+
   private func probing(_ rows: Double, _ step: JoinStep) -> Double {
-    let tests = step.conditions.isEmpty ? 0 : step.candidates * Cost.testedPair
+    let tests =
+      step.conditions.isEmpty && (step.keys.isEmpty || !step.testsKeys) ? 0 : step.candidates * Cost.testedPair
     return rows * Cost.probe + tests + step.joinedRows * Cost.returnedPair
   }
 
@@ -83,13 +117,16 @@ struct JoinMethods {
     guard right.readsOnlyCatalog || couldWin(perRow: Cost.pointRead, step, left),
       let lookup = try inputs.lookup(in: step.input, by: step.keys)
     else { return .optional }
-    let first = lookup.cost(ofKeys: min(left.rows, firstBatchRows))
-    let rest = lookup.cost(ofKeys: left.rows) - first + step.candidates * Cost.hashedRow + probing(left.rows, step)
-    let cost = left.cost.adding(rest).delayed(by: first + disabled.penalty(for: .indexJoin))
-    offer(.lookup(lookup), cost, to: &step)
+    offer(.lookup(lookup), cost(of: lookup, step, left), to: &step)
     guard lookup.findsFewCatalogRows, left.readsOnlyCatalog else { return .optional }
     step.method = .lookup(lookup)
     return .mandatory
+  }
+
+  private func cost(of lookup: BatchLookup, _ step: JoinStep, _ left: Side) -> PlanCost {
+    let first = lookup.cost(ofKeys: min(left.rows, firstBatchRows))
+    let rest = lookup.cost(ofKeys: left.rows) - first + step.candidates * Cost.hashedRow + probing(left.rows, step)
+    return left.cost.adding(rest).delayed(by: first + disabled.penalty(for: .indexJoin))
   }
 
   private func offerParameterizedScan(to step: inout JoinStep, _ left: Side) throws {

@@ -19,6 +19,7 @@ struct JoinOrder {
     /// One bit for each joined input. Inputs share bits only if there are over 64, which at worst loses an order.
     var members: UInt64
     var result: JoinMethods.Side
+    var missedHints: Int
   }
 
   /// An order of the previous round, by its position, and one more step.
@@ -26,12 +27,19 @@ struct JoinOrder {
     let order: Int
     let step: JoinStep
     let members: UInt64
+    let missedHints: Int
     let rank: Double
+
+    func precedes(_ other: Candidate) -> Bool {
+      missedHints == other.missedHints ? rank < other.rank : missedHints < other.missedHints
+    }
   }
 
   let inputs: JoinInputs
   private let graph: JoinGraph
   private let estimates: JoinEstimates
+  /// Nil if the statement has no hints.
+  private let constraints: JoinConstraints?
   private let firstBatchRows: Double
   /// For each input, the positions of its links.
   private let linksOfInput: [[Int]]
@@ -57,6 +65,7 @@ struct JoinOrder {
     self.linksOfInput = linksOfInput
     self.firstBatchRows = max(1, min(firstBatchRows ?? .infinity, Double(SQLLimits.plannedBatchRows)))
     estimates = JoinEstimates(graph, inputs.planner.estimator)
+    constraints = inputs.planner.environment.hints.map { JoinConstraints($0, inputs) }
     leading = isTrailing.indices.filter { !isTrailing[$0] }
     trailing = isTrailing.indices.filter { isTrailing[$0] }
   }
@@ -71,7 +80,7 @@ struct JoinOrder {
     var orders = starts.enumerated().map { position, start in
       Order(
         start: position, isJoined: graph.inputs.indices.map { $0 == start.input }, members: Self.bit(start.input),
-        result: side(start.plan, of: start.input))
+        result: side(start.plan, of: start.input), missedHints: missedHints(in: start.plan))
     }
     for _ in graph.inputs.indices.dropFirst() {
       var candidates: [Candidate] = []
@@ -84,16 +93,17 @@ struct JoinOrder {
           let members = order.members ^ Self.bit(step.input)
           // A larger result makes all later joins more expensive.
           let rank = step.cost.partial(share) + share * step.rows
-          let candidate = Candidate(order: number, step: step, members: members, rank: rank)
+          let candidate = Candidate(
+            order: number, step: step, members: members, missedHints: order.missedHints + step.missedHints, rank: rank)
           if let position = positions[members] {
-            if rank < candidates[position].rank { candidates[position] = candidate }
+            if candidate.precedes(candidates[position]) { candidates[position] = candidate }
           } else {
             positions[members] = candidates.count
             candidates.append(candidate)
           }
         }
       }
-      orders = candidates.sorted { $0.rank < $1.rank }.prefix(orderCount).map { [orders] in
+      orders = candidates.sorted { $0.precedes($1) }.prefix(orderCount).map { [orders] in
         extend(orders[$0.order], by: $0)
       }
     }
@@ -101,7 +111,9 @@ struct JoinOrder {
     return JoinTreeBuilder(inputs: inputs, keepsOrder: keepsOrder).plan(from: starts[best.start], best.steps)
   }
 
-  private static func bit(_ input: Int) -> UInt64 { 1 << UInt64(input % 64) }
+  func missedHints(in plan: Plan) -> Int { constraints == nil ? 0 : plan.missedHints }
+
+  static func bit(_ input: Int) -> UInt64 { 1 << UInt64(input % 64) }
 
   private func side(_ plan: Plan, of input: Int) -> JoinMethods.Side {
     JoinMethods.Side(rows: plan.rowCount, cost: plan.runCost, readsOnlyCatalog: inputs.readsOnlyCatalog[input])
@@ -113,6 +125,7 @@ struct JoinOrder {
     order.steps.append(step)
     order.isJoined[step.input] = true
     order.members = candidate.members
+    order.missedHints = candidate.missedHints
     order.result = JoinMethods.Side(
       rows: step.rows, cost: step.cost,
       readsOnlyCatalog: original.result.readsOnlyCatalog && inputs.readsOnlyCatalog[step.input])
@@ -124,7 +137,9 @@ struct JoinOrder {
   {
     if order.steps.isEmpty, let (input, scan) = start.second, var step = step(adding: input, to: order) {
       estimates.estimate(&step, leftRows: order.result.rows, rightRows: inputs.whole[input].rowCount)
+      constraints?.correctRows(of: &step, after: order.members)
       methods.impose(scan, on: &step, order.result)
+      constraints?.judge(&step, after: order.members)
       return [step]
     }
     func isLinked(_ step: JoinStep) -> Bool { step.kind != .inner || !step.keys.isEmpty || !step.conditions.isEmpty }
@@ -135,10 +150,18 @@ struct JoinOrder {
     {
       steps.append(step)
     }
+    if let constraints {
+      for input in graph.inputs.indices
+      where constraints.demands(input) && !steps.contains(where: { $0.input == input }) {
+        if let step = step(adding: input, to: order) { steps.append(step) }
+      }
+    }
     for position in steps.indices {
       let right = side(inputs.plan(for: steps[position]), of: steps[position].input)
       estimates.estimate(&steps[position], leftRows: order.result.rows, rightRows: right.rows)
+      constraints?.correctRows(of: &steps[position], after: order.members)
       try methods.choose(for: &steps[position], order.result, right)
+      try constraints?.enforce(on: &steps[position], after: order.members, methods, order.result, right)
     }
     return steps
   }

@@ -28,6 +28,11 @@ struct JoinStep {
   var joinedRows = 0.0
   var rows = 0.0
   var method = Method.hashInput
+  /// Whether the keys are tested for every pair instead of being hashed. Only a hint asks for that.
+  var testsKeys = false
+  /// See `JoinConstraints.judge`.
+  var hintOutcomes: [HintOutcome] = []
+  var missedHints = 0
   /// It includes the previous steps.
   var cost = PlanCost(blocking: .infinity)
 }

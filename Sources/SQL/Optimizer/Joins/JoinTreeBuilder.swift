@@ -54,8 +54,10 @@ struct JoinTreeBuilder {
   }
 
   private func join(_ left: Plan, _ step: JoinStep, filteringInputBy filters: [Expression]) -> Plan {
-    let keys = step.keys.compactMap { graph.links[$0].key(for: step.input) }
+    let keys = (step.testsKeys ? [] : step.keys).compactMap { graph.links[$0].key(for: step.input) }
     var join = Join(kind: step.kind, conditions: conditions(step.conditions), keys: keys)
+    // The other conditions may fail for a pair whose keys differ.
+    if step.testsKeys { join.conditions = conditions(step.keys) + join.conditions }
     var right = inputs.plan(for: step)
     var rule: OptimizerRule?
     var exchangesInputs = false
@@ -80,6 +82,7 @@ struct JoinTreeBuilder {
     }
     precondition(!keepsOrder || !exchangesInputs && !join.hashesLeft, "a join keeps the order of the streamed input")
     join.keepsOrder = keepsOrder
+    join.hintOutcomes = step.hintOutcomes
     join.mayReadAhead = !graph.inputs.contains { $0.hasEffects }
     right = inputs.planner.estimated(right.filtered(by: filters))
     let plan = exchangesInputs ? Plan(.join(join), right, left) : Plan(.join(join), left, right)

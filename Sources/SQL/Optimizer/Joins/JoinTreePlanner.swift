@@ -28,9 +28,10 @@ struct JoinTreePlanner {
       goal.order.isEmpty
       ? try FastStartJoin(search: search).plans(for: cautious, replacing: best)
       : try OrderedJoin(search: search).plans(for: cautious, replacing: best)
-    for rival in rivals where cautious.cost(of: rival, planner.estimator) < cautious.cost(of: best, planner.estimator) {
-      best = rival
+    func rank(of plan: Plan) -> (Int, Double) {
+      (search.missedHints(in: plan), cautious.cost(of: plan, planner.estimator))
     }
+    for rival in rivals where rank(of: rival) < rank(of: best) { best = rival }
     return best
   }
 }

@@ -9,6 +9,8 @@ final class RuleEnvironment {
   let folder: ConstantFolder
   let literals: LiteralTracker?
   let context: any PlanningContext
+  /// Set after the logical rules, if the statement has any.
+  var hints: StatementHints?
 
   init(
     _ statement: StatementPlan, charging memory: MemoryReservation, literals: LiteralTracker?,

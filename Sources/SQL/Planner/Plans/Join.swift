@@ -17,6 +17,8 @@ package struct Join {
   package var hashesLeft = false
   /// Whether the inputs have no effects, so that the join may read more rows than a LIMIT needs.
   package var mayReadAhead = false
+  /// The hints that this join meets or misses.
+  package var hintOutcomes: [HintOutcome] = []
 
   package init(
     kind: JoinKind, conditions: [Expression], keys: [(left: Expression, right: Expression)] = [],

@@ -24,6 +24,7 @@ package struct Scan {
     var partitions: PartitionTree?
     var pruning: PartitionPruning?
     var pinnedValues: [Projection] = []
+    var constraint: ScanConstraint?
   }
 
   private var fields: CopyOnWrite<Fields>
@@ -127,6 +128,11 @@ package struct Scan {
   package var pinnedValues: [Projection] {
     get { fields.value.pinnedValues }
     set { fields.value.pinnedValues = newValue }
+  }
+  /// Set by the optimizer if the statement has hints for the alias.
+  package var constraint: ScanConstraint? {
+    get { fields.value.constraint }
+    set { fields.value.constraint = newValue }
   }
 
   package var hiddenColumns: HiddenColumns { HiddenColumns(key: keyColumn, row: rowColumn, version: versionColumn) }

@@ -71,6 +71,10 @@ package final class StatementPlan {
   package private(set) var leafBinding: LeafBinding?
   /// The rules that have shaped the plan.
   package var appliedRules: RuleSet = []
+  /// Set by the optimizer to a hash of its choices, which is not 0.
+  package var id: Int64 = 0
+  /// Nil if the statement has no hints.
+  package var hintReport: HintReport?
   /// What must hold for the values of the parameters before the plan may run.
   package var assumptions: [PlanAssumption] = []
   package internal(set) var routineCalls = RoutineCalls()
@@ -130,6 +134,8 @@ package final class StatementPlan {
     copy.isCacheable = isCacheable
     copy.scannedTables = scannedTables
     copy.appliedRules = appliedRules
+    copy.id = id
+    copy.hintReport = hintReport
     copy.routineCalls = routineCalls
     copy.policySelections = policySelections
     copy.hidesRows = hidesRows
