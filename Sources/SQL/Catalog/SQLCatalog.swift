@@ -22,6 +22,7 @@
 // - Access/: roles, password verifiers, privileges, the policy that holds them, and audit records. The server uses them too.
 // - Publications/: publications, and the replica identity of tables.
 // - Statistics/: what ANALYZE measures, and the objects of CREATE STATISTICS.
+// - PlanHints/: the hints that are stored for the fingerprints of statements.
 // - AddOns/: installed extensions, and the configurations and dictionaries of text search.
 // - Builtins/: everything that PostgreSQL 15 has built in, decoded from SQLBuiltins. It lets an error distinguish a name that
 //   FileStore does not implement from one that does not exist (Docs/Decisions/0075).

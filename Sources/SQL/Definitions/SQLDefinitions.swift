@@ -29,6 +29,7 @@
 // - AddOns/: extensions, and the configurations and dictionaries of text search.
 // - Extensions/: the scripts and the members of extensions that are not built in.
 // - Statistics/: ANALYZE.
+// - PlanHints/: copies the table of stored hints into the catalog.
 // - Routines/, Triggers/, Types/ and Views/: the editors of routines, triggers, types and materialized views.
 // - Hints/: storage parameters, which are checked and stored but have no effect.
 // - Options/: the list of the storage parameters that have an effect.

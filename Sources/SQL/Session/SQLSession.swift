@@ -51,6 +51,7 @@
 // - Statement/: prepared statements, portals, contexts and the timer.
 // - Routines/: the invocation of functions and procedures, the statements inside them, and bodies in SQL.
 // - PlanCache/: the plans that the sessions of a lane share, and the scopes in which they are valid.
+// - PlanHints/: finds the hints of a statement, and has the script of the extension `pg_hint_plan`.
 // - Access/: reading and changing the access policy, and the checks of privileges.
 // - Audit/: the audit log.
 // - ForeignKeys/: the checks and actions of foreign keys.

@@ -36,6 +36,8 @@ package struct ExtensionContents: Codable, Sendable {
   package var members: [OID] = []
   package var initialPrivileges: [InitialPrivileges] = []
   package var dumpedTables: [DumpedTable] = []
+  /// Only for `pg_hint_plan`, and from cluster version 4. It is not empty.
+  package var storedHints: [StoredHint]?
 
   package init() {}
 

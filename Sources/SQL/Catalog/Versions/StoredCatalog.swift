@@ -19,6 +19,8 @@ package final class StoredCatalog: Sendable {
   package let size: CatalogSize
   /// Whether any table takes part in an online rewrite.
   package let hasMarkedTables: Bool
+  /// Nil unless the extension `pg_hint_plan` is installed.
+  package let storedHints: [StoredHint]?
   let index: CatalogIndex
   private let statisticsByTable: SortedMap<OID, CatalogObject>
 
@@ -33,6 +35,7 @@ package final class StoredCatalog: Sendable {
     size: CatalogSize, shared: StoredCatalog? = nil
   ) {
     hasMarkedTables = index.hasMembers(.markedTables)
+    storedHints = index.storedHints
     self.size = size
     self.shared = shared
     self.version = version

@@ -27,6 +27,9 @@ struct AddOnEditor {
       editor.notices.add("statistics object \"\(name.description)\" does not exist, skipping")
     case .alter(let name, .setLanguageOwner(let role)):
       try confirmOwner(role.name(in: editor.identity), ofLanguage: name.name)
+    case .alter(let name, .options(let options))
+    where definition.kind == .extension && name.name == StoredHint.extensionName && options.isEmpty:
+      try StoredHintEditor(editor).update()
     case .alter(let name, let change):
       // Old dumps set the comment that plpgsql already has.
       if case .comment(let text) = change,

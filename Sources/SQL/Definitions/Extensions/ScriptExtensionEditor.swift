@@ -20,6 +20,7 @@ struct ScriptExtensionEditor {
   func create(_ name: String, _ options: [Syntax.Option], ifNotExists: Bool) throws {
     let exists = SQLError(.duplicateObject, "extension \"\(name)\" already exists")
     guard catalog.installedExtension(named: name) == nil else { return try editor.skip(exists, if: ifNotExists) }
+    if name == StoredHint.extensionName { try editor.session.require(.fourth, for: "the extension \(name)") }
     let files = try files(of: name)
     let version = try version(options.first { $0.name == "new_version" }?.values.first, of: files)
     guard let path = files.installationPath(to: version) else {

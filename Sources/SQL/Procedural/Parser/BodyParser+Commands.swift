@@ -10,7 +10,9 @@ extension BodyParser {
     let title = keyword.uppercased()
     switch keyword {
     case "perform":
-      let text = try Array("SELECT ".utf8) + (tokens.next.is(";") ? [] : tokens.text(until: [";"]))
+      let gap = tokens.source[tokens.peek(-1).range.upperBound..<tokens.next.range.lowerBound]
+      let select = Array("SELECT".utf8) + (HintedText.hasMark(gap) ? Array(gap) : Array(" ".utf8))
+      let text = try select + (tokens.next.is(";") ? [] : tokens.text(until: [";"]))
       return (.perform(try embedded(text, as: .statement)), title)
     case "call", "do":
       tokens.position -= 1

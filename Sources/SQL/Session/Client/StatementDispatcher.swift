@@ -129,6 +129,9 @@ final class StatementDispatcher {
     if let command = syntax.commandRefusedInPast, session.openTransaction().readsPast {
       throw PastSetting.readOnlyError(command)
     }
+    if let reason = syntax.reasonForIgnoringHints {
+      session.hintFinder.rejectComment(of: statement, because: reason, session.notices)
+    }
     switch syntax {
     case .query, .modification, .transaction: preconditionFailure("the caller runs these statements")
     case .explain(.execute(let name, let arguments), let options):
@@ -201,6 +204,7 @@ final class StatementDispatcher {
       return StatementResult(tag: tag)
     case .show(let name): return try show(name)
     case .discard(let target): return try discard(target)
+    case .load: return StatementResult(tag: "LOAD")
     case .prepare(let name, let types, let inner):
       let resolved = try withCatalog(isCounted: false) {
         try types.map { try Binder(session.statement, names: session.names()).resolve($0).type }
@@ -313,6 +317,8 @@ final class StatementDispatcher {
     var plan = try statement.plan(session, for: parameters)
     if rowsWanted == nil { plan = plan.atSnapshot() }
     try session.access.authorize(plan, of: statement)
+    session.statement.counters.planID = plan.id
+    session.notices.add(forHintsOf: plan)
     let transaction = session.transaction
     if plan.readsSystemTables, !transaction.hasDirectoryOfSnapshot {
       try session.node.refreshDirectory()
@@ -367,6 +373,7 @@ final class StatementDispatcher {
     var profile = Profile?.none
     var serialization = options.serialization.map { SerializationMeter(plan.result ?? [], as: $0, session.statement) }
     try session.access.authorize(plan, of: statement)
+    session.notices.add(forHintsOf: plan)
     if options.analyzes {
       plan = plan.atSnapshot()
       try session.transaction.prepare(for: plan)
@@ -374,6 +381,9 @@ final class StatementDispatcher {
       try session.transaction.checkPreconditions()
     }
     var explainer = try PlanExplainer(plan, options, profile, parameters: values, session.statement)
+    if options.showsIdentifiers ?? (options.isVerbose && session.transaction.stored.storedHints != nil) {
+      explainer.fingerprint = session.hintFinder.fingerprint(ofPlannedPartOf: statement)
+    }
     let rows = try explainer.rows(
       planningTime: planningTime, planBytes: planBytes, serialization, session.settings.current)
     var result = StatementResult(tag: "EXPLAIN", columns: [options.column.name], rows: rows.map { [$0] })
@@ -561,6 +571,15 @@ extension Syntax.Statement {
     case .subscription(let command): command.tag
     case .notification(.unlisten): nil
     case .notification(let command): command.tag
+    default: nil
+    }
+  }
+
+  /// Set for a statement that runs a query, but not with the hints of its own text.
+  fileprivate var reasonForIgnoringHints: String? {
+    switch self {
+    case .execute, .explain(.execute, _): "they belong in the prepared statement"
+    case .definition(.createTableAs), .definition(.view): "a schema change takes none"
     default: nil
     }
   }

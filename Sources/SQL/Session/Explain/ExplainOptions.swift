@@ -14,6 +14,8 @@ struct ExplainOptions {
   private(set) var showsSettings = false
   private(set) var showsRules = false
   private(set) var showsMemory = false
+  /// Nil unless the option is given.
+  private(set) var showsIdentifiers: Bool?
   /// Whether the statement may have parameters, whose values the plan does not depend on.
   private(set) var isGeneric = false
   /// The format to which the rows of the result are converted, if any.
@@ -56,6 +58,7 @@ struct ExplainOptions {
     case "buffers": showsBuffers = try isOn()
     case "settings": showsSettings = try isOn()
     case "rules": showsRules = try isOn()
+    case "identifiers": showsIdentifiers = try isOn()
     case "timing": timing = try isOn()
     case "summary": summary = try isOn()
     case "memory": showsMemory = try isOn()

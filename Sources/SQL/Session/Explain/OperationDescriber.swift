@@ -112,7 +112,11 @@ struct OperationDescriber {
       result.add(try describe(part: access, of: scan.table), as: "Outer")
       return result
     }
-    guard let index = access.index ?? (access.isWhole && !access.isBackward ? nil : scan.table.primaryKey) else {
+    let isIndexScanByHint = scan.constraint?.allowsSequential == false && scan.followsHints
+    guard
+      let index = access.index
+        ?? (access.isWhole && !access.isBackward && !isIndexScanByHint ? nil : scan.table.primaryKey)
+    else {
       return node("Seq Scan", on: scan.table, alias: scan.alias)
     }
     let type = scan.isIndexOnly ? "Index Only Scan" : "Index Scan"
@@ -136,6 +140,7 @@ struct OperationDescriber {
   /// Describes how the keys of rows are found. The names are those of PostgreSQL, although the keys are a sorted list.
   private func describe(part access: Access, of table: TableDescriptor) throws -> ExplainNode {
     if let combination = access.combination {
+      if combination.parts.count == 1 { return try describe(part: combination.parts[0], of: table) }
       var result = ExplainNode(combination.kind == .union ? "BitmapOr" : "BitmapAnd")
       for part in combination.parts { result.add(try describe(part: part, of: table), as: "Member") }
       return result

@@ -22,6 +22,8 @@ struct PlanExplainer {
   /// The subqueries and common tables that have been shown. Never iterated.
   private var explained: Set<ObjectIdentifier> = []
   private var groups: ExplainedGroups
+  /// If set, it is shown with the plan's identifier.
+  var fingerprint: Int64?
 
   private var describer: OperationDescriber {
     var own = deparser
@@ -59,6 +61,10 @@ struct PlanExplainer {
       !changed.isEmpty || options.format != .text
     {
       totals.append(ExplainProperty(name: "Settings", value: .group(changed.map { .text($0.name, $0.value) })))
+    }
+    if let hints = statement.hintReport?.followed, !hints.isEmpty { totals.append(.list("Hints Used", hints)) }
+    if let fingerprint {
+      totals += [.count("Query Identifier", Int(fingerprint)), .count("Plan Identifier", Int(statement.id))]
     }
     if options.showsMemory { totals += memoryProperties(bytes: planBytes) }
     if options.showsSummary {

@@ -12,15 +12,20 @@ package struct ExtensionDirectory: Sendable {
 
   package init(path: String) { self.path = path }
 
-  /// Returns the extensions in the order of their names. Built-in extensions take precedence over files. Throws 58030.
+  /// Returns the extensions in the order of their names, after `HintExtension`. That and the built-in extensions take precedence
+  /// over files. Throws 58030.
   package static func extensions(on node: NodeClient) throws -> [ExtensionFiles] {
-    guard let directory = node.engine.extensionDirectory else { return [] }
+    let bundled = HintExtension.files
+    guard let directory = node.engine.extensionDirectory else { return [bundled] }
     node.leaveLane()
     let files = try directory.fileNames()
     let suffix = ".control"
-    return files.filter { $0.hasSuffix(suffix) }.map { String($0.dropLast(suffix.count)) }
-      .filter { ExtensionFiles.isValidName($0) && BuiltInExtension(rawValue: $0) == nil }
-      .map { name in ExtensionFiles(name: name, files: files.filter { $0.hasPrefix(name + "--") }, in: directory) }
+    let names = files.filter { $0.hasSuffix(suffix) }.map { String($0.dropLast(suffix.count)) }
+      .filter { ExtensionFiles.isValidName($0) && BuiltInExtension(rawValue: $0) == nil && $0 != bundled.name }
+    return [bundled]
+      + names.map { name in
+        ExtensionFiles(name: name, files: files.filter { $0.hasPrefix(name + "--") }, text: directory.text)
+      }
   }
 
   private func fileNames() throws -> [String] {

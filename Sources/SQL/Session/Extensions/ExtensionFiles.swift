@@ -16,10 +16,11 @@ package struct ExtensionFiles {
   /// For each version, those to which one script updates it. Never iterated.
   private let updates: [String: [String]]
   private let files: [String]
-  private let directory: ExtensionDirectory
+  /// Returns the text of the file with a name.
+  private let text: (String) throws -> [UInt8]
 
   /// `files` are sorted, and begin with `NAME--`.
-  init(name: String, files: [String], in directory: ExtensionDirectory) {
+  init(name: String, files: [String], text: @escaping (String) throws -> [UInt8]) {
     var installable: [String] = []
     var updates: [String: [String]] = [:]
     var versions: Set<String> = []
@@ -35,7 +36,7 @@ package struct ExtensionFiles {
     self.versions = versions.sorted()
     self.updates = updates
     self.files = files
-    self.directory = directory
+    self.text = text
   }
 
   /// Whether an extension or a version can have this name.
@@ -47,16 +48,16 @@ package struct ExtensionFiles {
   /// Returns the properties of a version, or for nil those of the main control file. Throws 42601, 22023 or 58030.
   package func control(of version: String? = nil) throws -> ExtensionControl {
     var control = ExtensionControl()
-    try control.read(directory.text(of: name + ".control"), from: name + ".control", isSecondary: false)
+    try control.read(text(name + ".control"), from: name + ".control", isSecondary: false)
     if let version, let file = files.first(where: { $0 == "\(name)--\(version).control" }) {
-      try control.read(directory.text(of: file), from: file, isSecondary: true)
+      try control.read(text(file), from: file, isSecondary: true)
     }
     return control
   }
 
   /// Returns the script that installs a version, or that updates an old one to it.
   package func script(from old: String?, to new: String) throws -> [UInt8] {
-    try directory.text(of: ([name] + (old.map { [$0] } ?? []) + [new]).joined(separator: "--") + ".sql")
+    try text(([name] + (old.map { [$0] } ?? []) + [new]).joined(separator: "--") + ".sql")
   }
 
   /// Returns the versions through which an update passes, including both ends, or nil if there is no path. This is a breadth-first

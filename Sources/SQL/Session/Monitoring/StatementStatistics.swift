@@ -10,6 +10,8 @@ package struct StatementCounters {
   package var retries = 0
   package var cacheHits = 0
   package var crossGroupCalls = 0
+  /// The `StatementPlan.id` with which the statement has started, or 0.
+  package var planID: Int64 = 0
 }
 
 /// What is measured for a finished execution.
@@ -48,6 +50,18 @@ package final class StatementTotals: Sendable {
     var maxTime = Nanoseconds.zero
     var lastCall: Int64 = 0
     var durations = DurationHistogram()
+    /// How often an execution has had another plan than the one before it. The time is in microseconds since 1970.
+    var planChanges: UInt64 = 0
+    var lastPlanChange: (previousID: Int64, time: Int64)?
+
+    mutating func notePlan(_ id: Int64, at time: Int64) {
+      guard id != counters.planID, id != 0 else { return }
+      if counters.planID != 0 {
+        planChanges += 1
+        lastPlanChange = (counters.planID, time)
+      }
+      counters.planID = id
+    }
   }
 
   fileprivate let summary: StatementSummary
@@ -76,6 +90,7 @@ package final class StatementTotals: Sendable {
       state.maxTime = max(state.maxTime, sample.duration)
       state.lastCall = max(state.lastCall, sample.startedAt)
       state.durations.add(sample.duration)
+      state.notePlan(sample.counters.planID, at: sample.startedAt)
       return true
     }
   }
@@ -162,6 +177,9 @@ package struct StatementStatistics {
       json.add("p99_ms", milliseconds: min(entry.durations.percentile99, entry.maxTime))
       json.add("max_ms", milliseconds: entry.maxTime)
       json.add("last_call", integer: entry.lastCall)
+      json.add("plan_changes", entry.planChanges)
+      json.add("previous_plan_id", integer: entry.lastPlanChange?.previousID)
+      json.add("last_plan_change", integer: entry.lastPlanChange?.time)
       return json.finish()
     }
   }
@@ -215,5 +233,6 @@ extension JSONObjectWriter {
     add("rows", integer: counters.rows)
     add("retries", integer: counters.retries)
     add("cache_hits", integer: counters.cacheHits)
+    add("plan_id", integer: counters.planID == 0 ? nil : counters.planID)
   }
 }

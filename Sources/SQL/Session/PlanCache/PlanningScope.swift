@@ -53,7 +53,7 @@ final class PlanningScope {
     bytes += transaction.stored.version ?? []
     let texts = [
       transaction.database.token ?? "", names.database, settings.timeZone.name, styles.dates.name,
-      styles.intervals.rawValue, settings.planCacheMode.rawValue,
+      styles.intervals.rawValue, settings.planCacheMode.rawValue, session.hintFinder.scopeText,
     ]
     Self.append(texts + names.catalog.hidden, to: &bytes)
     // Routines remember what they have authorized in a scope, and each read of the past has to compare their code again.

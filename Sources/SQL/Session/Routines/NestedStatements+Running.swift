@@ -100,6 +100,7 @@ extension NestedStatements {
     let values = try known ?? parameters(of: plan)
     if !plan.lockedTables.isEmpty { try checkCanWrite(plan.lockedTables[0].command, in: frame) }
     try session.access.authorize(plan, of: statement)
+    session.notices.add(forHintsOf: plan)
     if plan.readsSystemTables, !transaction.hasDirectoryOfSnapshot { try session.node.perform(.refreshDirectory) }
     if frame.reading == .shared {
       session.statement.tablesInUse = plan.routineCalls.tablesInUse

@@ -147,11 +147,14 @@ package final class RoutineRunner {
     }
   }
 
-  /// Runs the statements of an extension's script, and discards their rows.
-  package func run(script: [UInt8]) throws {
+  /// Runs the statements of an extension's script, or others for a schema change, and visits their rows.
+  package func run(script: [UInt8], row visit: ([Datum]) throws -> Void = { _ in }) throws {
     try inFrame(.volatile) { _ in
       for statement in try nested.parse(script) where statement.kind != .empty {
-        try nested.run(statement, PositionalArguments([], types: [])) { _, _ in true }
+        try nested.run(statement, PositionalArguments([], types: [])) { row, _ in
+          try visit(row)
+          return true
+        }
       }
     }
   }

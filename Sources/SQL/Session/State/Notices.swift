@@ -1,3 +1,4 @@
+import FSSQLPlanner
 import FSSQLTypes
 
 /// The notices and warnings that have not been sent to a session's client yet.
@@ -15,6 +16,12 @@ package final class Notices {
     if settings.current.shows(severity), pending.count < Self.countMax {
       pending.append(SQLError(state, message).with(severity: severity))
     }
+  }
+
+  /// Adds a notice for each hint that a plan does not follow. The role must have been found to have the plan's privileges.
+  @inline(__always) func add(forHintsOf plan: StatementPlan) {
+    guard let report = plan.hintReport else { return }
+    for message in report.notices { add(message) }
   }
 
   /// Keeps only the first `count` pending notices, because the statement that has added the others is going to be repeated.

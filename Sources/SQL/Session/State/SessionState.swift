@@ -228,6 +228,8 @@ package final class SessionState: CatalogContext {
     return scope
   }
 
+  var hintFinder: HintFinder { HintFinder(openTransaction().stored, settings.current, node) }
+
   /// Resolves names with the catalog at the statement's snapshot.
   package func names() throws -> NameResolver {
     try openTransaction().confirmCatalog()

@@ -160,6 +160,10 @@ package final class Settings {
     Definition("pg_trgm.similarity_threshold", "0.3", fraction),
     Definition("pg_trgm.word_similarity_threshold", "0.6", fraction),
     Definition("pg_trgm.strict_word_similarity_threshold", "0.5", fraction),
+    Definition("pg_hint_plan.enable_hint", "on", boolean),
+    Definition("pg_hint_plan.enable_hint_table", "on", boolean),
+    Definition("pg_hint_plan.debug_print", always: false),
+    Definition("pg_hint_plan.parse_messages", only: "notice"),
     Definition("hnsw.ef_search", "40") { integer($0, in: 1...1_000) },
     Definition("ivfflat.probes", "1") { integer($0, in: 1...32_768) },
     Definition("enable_result_cache", "on", boolean),
@@ -476,7 +480,7 @@ package final class Settings {
     let names =
       PlanMethods.parameters.map { $0.name } + [
         "enable_kernels", "filestore.disabled_rules", "max_parallel_workers", "max_parallel_workers_per_gather",
-        "plan_cache_mode", "search_path", "work_mem",
+        "pg_hint_plan.enable_hint", "pg_hint_plan.enable_hint_table", "plan_cache_mode", "search_path", "work_mem",
       ]
     return names.sorted().compactMap { name in
       guard let value = values[name], value != Self.byName[name]?.initial else { return nil }
@@ -489,6 +493,9 @@ package final class Settings {
   /// Whether `pg_class.reloptions` has the options for sharding.
   package var dumpsExpiry: Bool { values["filestore.dump_expiry"] != "off" }
   package var dumpsSharding: Bool { values["filestore.dump_sharding"] == "on" }
+
+  var usesHints: Bool { values["pg_hint_plan.enable_hint"] != "off" }
+  var usesHintTable: Bool { values["pg_hint_plan.enable_hint_table"] != "off" }
 
   /// The value of `filestore.expiry_delay`.
   package var expiryDelayMilliseconds: Int64 {

@@ -312,6 +312,10 @@ package final class PreparedStatement {
   /// Returns the whole text of this statement without its constants and comments, so that it can be logged.
   package func normalizedText() -> String { String(utf8: StatementNormalizer.normalize(text[range])) }
 
+  /// The part of the text that has this statement, with the comments before it.
+  var ownText: ArraySlice<UInt8> { text[range] }
+  /// False if the statement is known to be all of `ownText`, unlike the query in EXPLAIN or PREPARE.
+  var mayBeEnclosed: Bool { shape == nil }
   var hasLongText: Bool { range.count > Self.laneTextBytesMax }
 
   package func summary(_ node: NodeClient) -> StatementSummary {
@@ -482,7 +486,8 @@ package final class PreparedStatement {
         binder.acceptsNewParameters = false
         tracker.provideParameters { self.ownValues(parameters, or: binder.variables, session) }
         return try Optimizer.optimize(
-          binder.bind(syntax), literals: tracker, isCursor: returnsRowKeys, session.statement)
+          binder.bind(syntax), literals: tracker, isCursor: returnsRowKeys,
+          hints: origin == .server ? nil : session.hintFinder.hints(of: self), session.statement)
       }
     } catch {
       tracker.finish()
@@ -491,7 +496,7 @@ package final class PreparedStatement {
     let literals = tracker.finish()
     literalValues = literals.parameters
     plan.assumptions = literals.assumptions
-    try plan.memory?.add(literals.template.byteCount)
+    try plan.memory?.add(literals.template.byteCount + (plan.hintReport?.byteCount ?? 0))
     let bytes = plan.memory?.bytes ?? 0
     if bytes > Self.lanePlanBytesMax { session.leaveLane() }
     // Another thread may have brought a newer directory since the scope was determined.

@@ -24,6 +24,10 @@ extension Parser {
     case PG_QUERY__NODE__NODE_VARIABLE_SHOW_STMT: return .show(string(node.variable_show_stmt.pointee.name) ?? "")
     case PG_QUERY__NODE__NODE_DISCARD_STMT:
       return .discard(["ALL", "PLANS", "SEQUENCES", "TEMP"][Int(node.discard_stmt.pointee.target.rawValue) - 1])
+    case PG_QUERY__NODE__NODE_LOAD_STMT:
+      let file = string(node.load_stmt.pointee.filename)?.split(separator: "/").last
+      guard file == "pg_hint_plan" || file == "pg_hint_plan.so" else { throw unsupported(pointer) }
+      return .load
     case PG_QUERY__NODE__NODE_PREPARE_STMT:
       let prepare = node.prepare_stmt.pointee
       let types = try nodes(prepare.n_argtypes, prepare.argtypes).map { try typeName($0.pointee.type_name) }

@@ -24,7 +24,7 @@ package struct Literal: Sendable {
   }
 }
 
-/// The text of a statement without its literals and comments.
+/// The text of a statement without its literals and comments. A comment with hints stays, because the plan depends on it.
 ///
 /// Two texts with the same shape consist of the same tokens, except that each literal can be any other literal of its kind. The
 /// scanner follows PostgreSQL's `scan.l`, but knows only plain numbers and strings. If it meets a form for which it cannot be sure
@@ -125,7 +125,7 @@ private struct LiteralScanner {
         comments.append(start..<offset)
       } else if byte.is("/"), self.byte(at: offset + 1).is("*") {
         guard skipComment() else { return false }
-        comments.append(start..<offset)
+        if !self.byte(at: start + 2).is("+") { comments.append(start..<offset) }
       } else if byte.is("'") {
         guard !followsString, takeString() else { return false }
         followsString = true

@@ -271,6 +271,8 @@ package enum Syntax {
     case set(name: String?, values: [String]?, isLocal: Bool, tag: String)
     case show(String)
     case discard(String)
+    /// LOAD of a library whose features are built in.
+    case load
     case prepare(String, [TypeName], Statement)
     case execute(String, [Expression])
     case call(Call)

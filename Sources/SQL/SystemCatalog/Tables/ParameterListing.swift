@@ -104,6 +104,8 @@ struct ParameterListing {
     "max_parallel_workers": "The number of helpers from which a scan starts no further one on its lane.",
     "max_parallel_workers_per_gather": "The most helpers that one scan may have. 0 turns parallel scans off.",
     "row_security": "If off, a statement that a policy would restrict is an error.",
+    "pg_hint_plan.enable_hint": "Whether the planner follows hints.",
+    "pg_hint_plan.enable_hint_table": "Whether the planner follows the hints that are stored in hint_plan.hints.",
     "plan_cache_mode": "How closely a plan must fit the values of its parameters.",
     "plpgsql.check_asserts": "Whether ASSERT checks its condition.",
     "plpgsql.extra_errors": "The optional checks of PL/pgSQL that raise errors.",

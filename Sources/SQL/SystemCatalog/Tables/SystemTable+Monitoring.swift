@@ -13,13 +13,13 @@ extension SystemTable {
       """
       node:text database:name user_name:name query:text fingerprint:int8 calls:int8 errors:int8 retries:int8 rows:int8
       total_ms:float8 mean_ms:float8 p99_ms:float8 max_ms:float8 cache_hits:int8 last_call:timestamptz
-      cross_group_calls:int8
+      cross_group_calls:int8 plan_id:int8 plan_changes:int8 previous_plan_id:int8 last_plan_change:timestamptz
       """),
     gathered(
       12_101, "fs_slow_statements", .slowStatements,
       """
       node:text started_at:timestamptz duration_ms:float8 database:name user_name:name query:text rows:int8 sqlstate:text
-      fingerprint:int8 pid:int4 retries:int8
+      fingerprint:int8 pid:int4 retries:int8 plan_id:int8
       """),
     gathered(12_102, "fs_events", .events, "time:timestamptz node:text severity:text kind:text message:text"),
     table(
