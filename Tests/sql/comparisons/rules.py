@@ -2,8 +2,8 @@
 """Checks that no rule of the optimizer changes a result, by comparing the statements of generators/rule_forms with PostgreSQL.
 
 Each statement runs with all rules on. `EXPLAIN (RULES)` validates its plan, and says which rules it has reached. A sample runs again
-with one of those rules off, and with all rules off. Exits with 1 if a result differs, if a form never succeeds, or, unless --only is
-given, if a rule is never reached.
+with one of those rules off, with all rules off, and with random hints. Exits with 1 if a result differs, if a form never succeeds, or,
+unless --only is given, if a rule is never reached or a kind of hint is never followed.
 
 It starts one node and a PostgreSQL. FILESTORED and FSCLUSTER name the programs, by default those of .build/release.
 """
@@ -11,9 +11,11 @@ It starts one node and a PostgreSQL. FILESTORED and FSCLUSTER name the programs,
 import argparse
 import collections
 import contextlib
+import dataclasses
 import fnmatch
 import importlib
 import pkgutil
+import random
 import re
 import sys
 import tempfile
@@ -23,6 +25,7 @@ from pathlib import Path
 sys.path += [str(Path(__file__).resolve().parents[2] / folder) for folder in ("api/lib", "sql/lib", "sql/generators")]
 
 import differential  # noqa: E402
+import hints  # noqa: E402
 import postgres  # noqa: E402
 import reference  # noqa: E402
 import rule_forms  # noqa: E402
@@ -35,6 +38,11 @@ SCHEMA = [
     "grant usage on schema rules to rules_user", "grant all on all tables in schema rules to rules_user", "analyze"]
 # A rule is turned off for the first statements that reach it, and then for one in so many.
 FIRST_SAMPLES, SAMPLE_INTERVAL = 3, 20
+ODDS_OF_HINTS = 0.5
+# Hints can ask for the cross product of large tables. Such a statement is cancelled, and not compared.
+HINTED_TIMEOUT, QUERY_CANCELED = "500ms", "57014"
+INDEXES = """select relname, (select string_agg(indexrelid::regclass::text, ' ' order by indexrelid::regclass::text) from pg_index where indrelid = c.oid)
+    from pg_class c where relnamespace = 'rules'::regnamespace and relkind in ('r', 'p', 'v')"""
 WRITTEN_TABLE = re.compile(r"\b(?:delete from|insert into|merge into|(?<!for )(?<!key )(?<!do )(?<!then )update) (\w+)", re.I)
 # Equal values of these types can be printed differently, and a plan may choose any of them for a group or an extreme.
 NUMERIC, FLOAT8 = 1700, 701
@@ -71,11 +79,15 @@ def transaction(connection, case, *settings):
     connection.require("rollback")
 
 
-def outcome(connection, case):
+def outcome(connection, case, timeout=None):
     """Returns the result of a case in a form that can be compared. Its last rows are digests of the tables that it has written."""
+    if timeout:
+        connection.require(f"set local statement_timeout = '{timeout}'")
     result = connection.run(case.statement, parameters=case.parameters)
     if result.state:
         return result
+    if timeout:
+        connection.require("set local statement_timeout = default")
     rows = list(result.rows)
     if CHOOSES_VALUES.search(case.statement):
         rows = [tuple(map(canonical, row, result.types)) for row in rows]
@@ -88,10 +100,13 @@ def outcome(connection, case):
 
 
 class Comparison:
-    def __init__(self, ours, theirs):
+    def __init__(self, ours, theirs, seed):
         self.ours, self.theirs = ours, theirs
         self.problems = []
         self.reached, self.turned_off = collections.Counter(), collections.Counter()
+        self.followed, self.cancelled = collections.Counter(), 0
+        self._hint_random = random.Random(f"{seed} hints")
+        self._indexes = {name: (names or "").split() for name, names in theirs.require(INDEXES).rows}
 
     def report(self, case, text):
         self.problems.append(text)
@@ -111,6 +126,19 @@ class Comparison:
             self.report(case, f"the plan uses {used} without {disabled}")
         return used
 
+    def check_hinted(self, original, expected):
+        drawn = hints.draw(self._hint_random, original.statement, self._indexes, inner_tables=("b", "c"))
+        case = dataclasses.replace(original, statement=f"{original.statement} /*+ {drawn} */")
+        with transaction(self.ours, case):
+            plan = self.ours.run(f"explain (rules, costs off) {case.statement}", parameters=case.parameters)
+            result = plan if plan.state else outcome(self.ours, case, HINTED_TIMEOUT)
+        if result.state == QUERY_CANCELED:
+            self.cancelled += 1
+        elif result != expected:
+            self.report(case, f"FileStore: {differential.show(result, expected)}\n  PostgreSQL: {differential.show(expected, result)}")
+        else:
+            self.followed.update(kind for (line,) in plan.rows if line.startswith("Hints Used:") for kind in re.findall(r" (\w+)\(", line))
+
     def run(self, case, without_rules):
         """Returns PostgreSQL's result."""
         with transaction(self.theirs, case):
@@ -123,6 +151,8 @@ class Comparison:
                 self.check(case, expected, rule)
         if without_rules and used:
             self.check(case, expected, "all")
+        if not expected.state and self._hint_random.random() < ODDS_OF_HINTS:
+            self.check_hinted(case, expected)
         return expected
 
 
@@ -130,7 +160,7 @@ def compare(server, postgres, seed, count, only="*", reaches_all=True, layout=la
     """Runs `count` statements. Prints the problems, and returns them. `layout` is like an extra variant of `differential.compare`."""
     ours = layout(lambda: differential.prepare(server, "rules", SCHEMA))
     ours.require("set enable_result_cache = off")
-    comparison = Comparison(ours, differential.prepare(postgres, "rules", SCHEMA))
+    comparison = Comparison(ours, differential.prepare(postgres, "rules", SCHEMA), seed)
     forms = [form for form in rule_forms.FORMS if fnmatch.fnmatch(name_of(form), only)]
     chance = rule_forms.Chance(seed)
     succeeded, seconds, errors = collections.Counter(), collections.Counter(), {}
@@ -150,8 +180,10 @@ def compare(server, postgres, seed, count, only="*", reaches_all=True, layout=la
             succeeded[form] += 1
     print(f"{succeeded.total()} of {count} statements succeeded. Slowest forms:", *(f"{name} {spent:.0f} s" for name, spent in seconds.most_common(5)))
     print("reached (turned off):", ", ".join(f"{rule} {n} ({comparison.turned_off[rule]})" for rule, n in sorted(comparison.reached.items())))
+    print(f"hints followed ({comparison.cancelled} statements cancelled):", ", ".join(f"{kind} {n}" for kind, n in sorted(comparison.followed.items())))
     gaps = [f"{name_of(form)} never succeeds: {error}" for form, error in errors.items() if not succeeded[form]]
     gaps += [f"no statement reaches {rule}" for rule in all_rules(ours) if reaches_all and not comparison.reached[rule]]
+    gaps += [f"no plan follows a hint {kind}" for kind in hints.KINDS if reaches_all and not comparison.followed[kind]]
     for gap in gaps:
         print("FAIL", gap)
     return comparison.problems + gaps

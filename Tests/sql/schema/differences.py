@@ -44,13 +44,13 @@ class Difference:
         return getattr(self.ours, "state", None) in ("XX000", "XX001", "XX002", "internal")
 
     def step_has(self, pattern):
-        return re.search(pattern, self.step) is not None
+        return re.search(pattern, steps.without_hints(self.step)) is not None
 
     def transaction_has(self, pattern):
-        return any(re.search(pattern, step) for step in self.transaction)
+        return any(re.search(pattern, steps.without_hints(step)) for step in self.transaction)
 
     def history_has(self, pattern):
-        return any(re.search(pattern, step) for step in self.history)
+        return any(re.search(pattern, steps.without_hints(step)) for step in self.history)
 
     def symptom(self):
         """Returns a summary without names and values. Shrinking preserves it."""

@@ -7,8 +7,10 @@ candidates that fail or change no row. The program is run from its start afterwa
 import functools
 import random
 
+import hints
+
 from . import ledger, steps
-from .catalog import Catalog
+from .catalog import Catalog, unqualified
 from .choices import FEATURES, Choices, Inapplicable
 from .operations import OPERATIONS, access, hierarchies, objects, rewrites, row_api, tables, triggers, writes
 from .operations.registry import Purpose
@@ -22,6 +24,8 @@ ONLY_ROWS = {Purpose.ROWS: 1}
 ODDS_OF_REWRITES = 0.3
 # The share of the programs that store texts of 2 to 20 KB.
 ODDS_OF_MEDIUM_VALUES = 0.15
+# The share of the programs in which most statements have hints for their plans.
+ODDS_OF_HINTS = 0.4
 # A program has each feature with the probability 0.5, except for those that many others need, and those that exclude others.
 ODDS = {"transactions": 0.85, "foreign keys": 0.7, "partitions": 0.65, "deferral": 0.6, "policies": 0.3, "temporary": 0.25, "row API": 0.35,
         "many rows": 0.04, "large values": 0.06, "sharding": 0.15, "extended protocol": 0.3, "namesakes": 0.3, "collations": 0.3}
@@ -60,6 +64,9 @@ class Generator:
         self._tolerance = self._random.choice((0.15, 0.3, 0.6))
         # Release 1.2 has no jobs. This choice has its own generator, so that the other programs are the same for each release.
         self._has_rewrites = has_jobs and random.Random(f"{seed} rewrites").random() < ODDS_OF_REWRITES
+        # Hints have their own generator too, so that a program is the same apart from them.
+        self._hint_random = random.Random(f"{seed} hints")
+        self._has_hints = self._hint_random.random() < ODDS_OF_HINTS
         self._program = []
 
     def program(self):
@@ -273,11 +280,18 @@ class Generator:
             for step in [made] if isinstance(made, str) else made:
                 if step.startswith(PLANNED) and "/*extended" not in step and self._choose.chance(0.5, "extended protocol"):
                     step += " /*extended*/"
-                if not self._try(step, self._tolerance if tolerance is None else tolerance, keeps_denials):
+                if not self._try(self._hinted(step), self._tolerance if tolerance is None else tolerance, keeps_denials):
                     break
             if len(self._program) > start:
                 return True
         return False
+
+    def _hinted(self, step):
+        if not self._has_hints or not step.startswith((*PLANNED, "prepare", "declare")) or steps.annotation(step, "hints") is not None:
+            return step
+        indexes = {unqualified(one.name): sorted(map(unqualified, one.indexes)) for one in self._choose.catalog.relations}
+        drawn = hints.draw(self._hint_random, steps.for_postgres(step), indexes)
+        return f"{step} /*hints {drawn}*/" if drawn and self._hint_random.random() < 0.7 else step
 
     def _try(self, step, tolerance, keeps_denials):
         """Runs a candidate, and decides whether the program keeps it. Returns whether the candidate was kept and has succeeded."""

@@ -6,6 +6,7 @@
     /*job call PROCEDURE(…)*/   FileStore starts this online rewrite instead of the statement, outside the session.
     /*job finish*/              FileStore lets that job finish, if it was held or not waited for.
     /*extended*/                The statement uses the extended protocol, with parameters for some of its constants.
+    /*hints HINTS*/             FileStore gets a comment with these hints for the statement's plan.
     /*session N*/               The session that runs the step, in a program with several.
     /*slot PLUGIN*/             As a whole step: create a replication slot, and compare its output from now on.
     /*switch*/                  As a whole step: the other of two sessions runs the following steps. They never overlap.
@@ -30,7 +31,11 @@ def for_postgres(step):
 
 
 def for_filestore(step):
-    return COMMENT.sub(lambda comment: comment[2] if comment[1] == "filestore" else "", step).strip()
+    return COMMENT.sub(lambda comment: {"filestore": comment[2], "hints": f"/*+ {comment[2]} */"}.get(comment[1], ""), step).strip()
+
+
+def without_hints(step):
+    return re.sub(r" /\*hints .*?\*/", "", step)
 
 
 def with_parameters(statement):

@@ -31,6 +31,13 @@ final class PathWorkload {
     Counter(
       query: "select max(n) from marks where tags @> '{0, 1}'", plan: "marks_tags", nearMiss: "tags = '{1}'",
       matches: ["tags = '{0, 1}'"]),
+    Counter(
+      query: "select /*+ BitmapScan(marks marks_a) */ max(n) from marks where a = 70", plan: "Bitmap Index Scan",
+      matches: ["a = 70"]),
+    // The hinted index lacks all rows that match.
+    Counter(
+      query: "select /*+ IndexScan(marks marks_initial) */ max(n) from marks where a = 80", plan: "Aggregate",
+      matches: ["a = 80"]),
     Counter(query: "select max(rank) from marks", plan: "Limit", matches: ["rank = ?"]),
     Counter(query: "select -min(rank) from marks", plan: "Limit", matches: ["rank = -?"]),
     Counter(
@@ -39,7 +46,7 @@ final class PathWorkload {
   ]
 
   static let table = "marks"
-  static let indexes = ["marks_a", "marks_b", "marks_slot", "marks_tags", "marks_rank", "marks_page"]
+  static let indexes = ["marks_a", "marks_b", "marks_slot", "marks_tags", "marks_rank", "marks_page", "marks_initial"]
 
   /// The first rows give the optimizer its statistics, and one term a list that is not read whole.
   private static let schema = """
@@ -54,6 +61,7 @@ final class PathWorkload {
     create index if not exists marks_slot on marks (shelf, slot);
     create index if not exists marks_tags on marks using gin (tags);
     create index if not exists marks_rank on marks (rank);
+    create index if not exists marks_initial on marks (owner) where counter is null;
     create index if not exists marks_page on marks (page)
     """
 
