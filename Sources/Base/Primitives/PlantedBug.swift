@@ -343,6 +343,8 @@
     case expiryNotRechecked = "expiry-not-rechecked"
     /// A node takes its own wall clock for the cluster's time.
     case clusterTimeIsOwnClock = "cluster-time-is-own-clock"
+    /// A query uses an index that was built with another version of regular expressions.
+    case indexIgnoresPatternVersion = "index-ignores-pattern-version"
     /// A `ctid` stands for a key, whichever row has it.
     case ctidIgnoresContents = "ctid-ignores-contents"
     /// Every session numbers its `ctid`s from the same block.

@@ -22,6 +22,7 @@
 // - Reactions/: what slots, feeds, fences, expiry and foreign keys do after any change.
 // - Rewrites/: online rewrites, which change a type, a key or the distribution of a table while its writers continue.
 // - Partitions/: attaches and detaches partitions.
+// - Patterns/: converts the objects that still match regular expressions with PCRE2.
 // - Inheritance/: INHERITS and [NO] INHERIT.
 // - Access/: roles and privileges.
 // - TypedStorage/: registers implicit tables, and drops or replaces named storage.

@@ -72,12 +72,14 @@ import FSVectors
   private let recordFields: [Field]
   /// For a result of `checking`: the function without the check.
   private let unchecked: Function?
+  /// Set for a result of `pinned`.
+  package let patternPin: PatternPin?
 
   package init(
     _ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body,
     kernel: ScalarKernel? = nil, definition: (any AnyObject & Sendable)? = nil, collator: Collator? = nil,
     construct: JSONConstruct? = nil, countsOwnWork: Bool = false, isNew: Bool = false, recordFields: [Field] = [],
-    unchecked: Function? = nil
+    unchecked: Function? = nil, patternPin: PatternPin? = nil
   ) {
     self.name = name
     self.parameters = parameters
@@ -91,6 +93,7 @@ import FSVectors
     self.isNew = isNew
     self.recordFields = recordFields
     self.unchecked = unchecked
+    self.patternPin = patternPin
     comparison = Comparison(rawValue: name)
     needsSpecialArgument = SpecialScalarFunctions.isHidden(name, parameters)
     needsTypedArgument = parameters.first == .citext || Comparison(rawValue: name) != nil && parameters[0].isTextSearch
@@ -101,6 +104,7 @@ import FSVectors
 
   /// A signature of the function table exists once. The binder makes the others for each call.
   @usableFromInline package static func == (a: Function, b: Function) -> Bool {
+    guard a.patternPin == nil, b.patternPin == nil else { return PatternPin.areEqual(a, b) }
     if let first = a.unchecked, let second = b.unchecked { return first == second }
     guard a !== b, a.definition != nil || a.collator != nil || a.traits.contains(.takesArray) else {
       return a === b || a.construct != nil && a.construct == b.construct
@@ -127,6 +131,21 @@ import FSVectors
     return Function(
       name, parameters, result, traits, checked, definition: definition, collator: collator, construct: construct,
       isNew: isNew, recordFields: recordFields, unchecked: self)
+  }
+
+  /// Returns a function that runs this one, and all that it calls, with one version of regular expressions. Only a scalar function is
+  /// changed, because a stored expression has no others.
+  package func pinned(to version: PatternVersion, isForeign: Bool) -> Function {
+    guard case .scalar(let scalar) = body else { return self }
+    let pinned = Body.scalar { call in
+      var result = Datum.null
+      try call.context.withPatternVersion(version) { result = try scalar(call) }
+      return result
+    }
+    return Function(
+      name, parameters, result, traits, pinned, definition: definition, collator: collator, construct: construct,
+      countsOwnWork: isBounded, isNew: isNew, recordFields: recordFields,
+      patternPin: PatternPin(version, isForeign: isForeign, original: self))
   }
 
   package var isOperator: Bool { name.utf8.first.map { !$0.isLetter && !$0.is("_") } ?? false }

@@ -20,6 +20,9 @@ package protocol FunctionContext: TypeContext {
   /// Throws 23502 or 23514 if a value violates the constraints of a domain, not counting those of its underlying type.
   func check(_ value: Datum, against domain: UserType) throws
 
+  /// Runs `body` with this `patternVersion`, which also applies to the statements of the routines that it calls.
+  func withPatternVersion(_ version: PatternVersion, _ body: () throws -> Void) rethrows
+
   /// Takes the locks that earlier statements of a routine have left pending. Throws the error of such a statement.
   func awaitLocks() throws
   /// Precedes an effect of a function, after which the statement cannot be planned again. Throws if the plan is out of date.

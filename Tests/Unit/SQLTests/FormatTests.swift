@@ -53,6 +53,13 @@ import Testing
     #expect(catalog.ranges(of: #""entryFormat":"compact""#).count == 4)
   }
 
+  @Test func theVersionOfRegularExpressionsHasItsGoldenText() throws {
+    node.raiseClusterVersion(to: .fourth)
+    node.run("create table t (s text check (s ~ 'a'))")
+    let catalog = try stored("catalog").map { String(decoding: $0.value, as: UTF8.self) }.joined()
+    #expect(catalog.contains(#""expression":{"columns":[1],"objects":[],"patternVersion":2,"text":"#))
+  }
+
   @Test func aDescriptorHasItsGoldenText() throws {
     node.raiseClusterVersion(to: .fourth)
     node.run("create table t (k integer primary key check (k > 0))")

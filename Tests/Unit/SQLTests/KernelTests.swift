@@ -10,6 +10,7 @@ import Testing
 /// The context of functions that depend only on their arguments.
 private final class PlainContext: FunctionContext {
   let patternVersion = PatternVersion.automaton
+  func withPatternVersion(_ version: PatternVersion, _ body: () throws -> Void) rethrows { try body() }
   let timeZone: SQLTimeZone
   let parsedArguments = ParsedArguments()
   let dateTimeStyle = DateTimeStyle.standard

@@ -38,11 +38,21 @@ package struct StoredExpression: Codable, Sendable {
   /// The ids of the columns that it uses, and the OIDs of the relations and types.
   package var columns: [UInt16] = []
   package var objects: [OID] = []
+  /// The version of regular expressions that an index, a partition key, a generated column or a constraint keeps. Nil stands for
+  /// `pcre2`, which is never stored. It is recorded from cluster version 4.
+  package var patternVersion: PatternVersion?
 
   package init(text: String, columns: [UInt16] = [], objects: [OID] = []) {
     self.text = text
     self.columns = columns
     self.objects = objects
+  }
+
+  /// Returns the form in which to bind an expression on which no stored data depends, such as a row filter.
+  package func following(_ version: PatternVersion) -> StoredExpression {
+    var expression = self
+    expression.patternVersion = version
+    return expression
   }
 }
 

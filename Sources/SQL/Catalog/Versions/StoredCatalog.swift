@@ -20,6 +20,8 @@ package final class StoredCatalog: Sendable {
   /// Whether any table takes part in an online rewrite.
   package let hasMarkedTables: Bool
   let index: CatalogIndex
+  /// The answers of `PatternSearch`, by routine. Never iterated.
+  let matchingRoutines = SessionMutex<[OID: Bool]>([:])
   private let statisticsByTable: SortedMap<OID, CatalogObject>
 
   package static let empty: StoredCatalog = {

@@ -43,7 +43,8 @@ final class PublishedTable {
       }
       let predicate = try route.membership?.filter.map { (filter: StoredExpression) -> RowPredicate in
         let ids = binder.scope(for: shown).columns
-        return try RowPredicate(binder.condition(filter, in: shown, columns: ids), columns: ids, statement)
+        let condition = try binder.condition(filter.following(statement.patternVersion), in: shown, columns: ids)
+        return try RowPredicate(condition, columns: ids, statement)
       }
       filters.append((events, predicate))
     }

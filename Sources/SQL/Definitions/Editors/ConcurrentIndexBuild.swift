@@ -98,6 +98,8 @@ struct ConcurrentIndexBuild {
       copy.constraint = nil
       copy.inheritedFrom = nil
       copy.isValid = false
+      // The build does not compare the rows of an exclusion constraint or a deferrable key, so their meaning must not change.
+      if copy.conflicts == nil { PatternConverter(editor).convert(&copy) }
       try IndexEditor(editor).add(copy, to: &table, fills: false)
       try editor.save(.table(table))
       try report(IndexBuildProgress(table: table.oid, processID: session.identity.processID, isRebuild: true), copy.oid)
@@ -171,6 +173,7 @@ struct ConcurrentIndexBuild {
     let copy = table.indexes.remove(at: position)
     guard let place = table.indexes.firstIndex(where: { $0.oid == original }) else { throw Self.removed }
     table.indexes[place].columns = copy.columns
+    table.indexes[place].predicate = copy.predicate
     table.indexes[place].entryFormat = copy.entryFormat
     try editor.releaseStorage(exchange(&table.indexes[place].storage, with: copy.storage))
   }

@@ -279,6 +279,7 @@ struct IndexEditor {
 
   func rebuild(_ object: Syntax.Object) throws {
     for (table, indexes) in try lockIndexesWithPartitions(of: object) {
+      if object.kind == .table { try PatternConverter(editor).convertPartitionKey(of: table) }
       // The rows are stored by their primary key, so another version of its collator moves them.
       if var key = editor.names.catalog.table(table)?.primaryKey, try key.refreshCollators() {
         try editor.updateTable(table) { try TableEditor(editor).rewrite($0, as: &$0) }
@@ -293,6 +294,7 @@ struct IndexEditor {
       guard let position = table.indexes.firstIndex(where: { $0.oid == oid }) else { return }
       try editor.releaseStorage(table.indexes[position].storage)
       try table.indexes[position].refreshCollators()
+      PatternConverter(editor).convert(&table.indexes[position])
       table.indexes[position] = try editor.withNewStorage(table.indexes[position], of: table)
       try editor.rebuilder.fill(table.indexes[position], of: table)
     }

@@ -63,6 +63,9 @@ struct TableAlteration {
   }
 
   private func apply(_ change: Syntax.TableChange) throws {
+    if case .validateConstraint(let name) = change {
+      try PatternConverter(editor).convertCheck(name, of: table.oid, propagation)
+    }
     try propagation.run([change]) { try edit($0, by: change) }
     // A later action can look for the keys to a table, or call a function that deletes referenced rows.
     if case .addConstraint(let constraint) = change, case .foreignKey = constraint.kind { try editor.runReactions() }

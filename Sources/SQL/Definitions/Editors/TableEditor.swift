@@ -176,6 +176,7 @@ struct TableEditor {
   func createIndexStorage(of table: inout TableDescriptor) throws {
     for position in table.indexes.indices {
       try table.indexes[position].refreshCollators()
+      PatternConverter(editor).convert(&table.indexes[position])
       table.indexes[position] = try editor.withNewStorage(table.indexes[position], of: table)
     }
   }

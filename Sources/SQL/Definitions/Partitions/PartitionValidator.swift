@@ -48,6 +48,30 @@ struct PartitionValidator {
     }
   }
 
+  /// Throws 23514 unless another form of a table's key leaves each row in its partition. The key runs as the table's owner.
+  func checkPlacement(in table: TableDescriptor, by key: PartitionKey) throws {
+    let map = try catalog.partitionMap(of: table.oid)
+    for partition in catalog.partitions(of: table.oid) {
+      for leaf in catalog.leaves(of: partition) {
+        let binder = Binder(editor.statement, names: editor.names)
+        let ids = binder.scope(for: leaf).columns
+        let columns: [ColumnID] = try leaf.positions(ofColumnsOf: table).map { ids[$0] }
+        let keys = try binder.rule(for: key.asIndex, of: table, columns: columns).keys
+        let level = Level(keys: keys, map: map, child: partition.oid)
+        let positions: [Int] = try leaf.columnIDs(key.usedColumns, of: table).map { leaf.position(ofColumn: $0) }
+        try editor.rebuilder.copier(from: leaf).forEachBatch(positions: positions, skipsRepeats: false) { rows in
+          let batch = Batch(columns: ids, rows: rows)
+          if try editor.session.authority.building([key.asIndex], of: table, { try accepts(batch, level) }) { return }
+          throw SQLError(
+            .checkViolation,
+            "with the current regular expressions, some row of \"\(leaf.name)\" belongs to another partition of \"\(table.name)\"",
+            hint: "Move such rows to another table, run the command again, and insert them again."
+          ).naming(leaf, editor.statement)
+        }
+      }
+    }
+  }
+
   private func accepts(_ batch: Batch, _ level: Level) throws -> Bool {
     editor.node.charge(work: 32 * batch.count)
     let keys = try Evaluator(ExecutionContext(editor.statement, parameters: [])).vectors(level.keys, batch)

@@ -50,6 +50,7 @@ struct DomainEditor {
       guard let position = domain.checks.firstIndex(where: { $0.name == name }) else {
         throw Self.missing(name, in: domain)
       }
+      PatternConverter(editor).convert(&domain.checks[position].expression)
       try validate(domain.checks[position], of: domain, in: tables)
       domain.checks[position].isValidated = true
     }

@@ -23,6 +23,11 @@ final class JSONQueryNode: ExpressionNode {
 
   override func evaluate(_ rows: Rows, appendingTo result: Vector) throws {
     let arguments = try operands[..<query.firstDefault].map { try $0.values(rows) }
+    guard let pin = site.function.patternPin else { return try evaluate(rows, with: arguments, appendingTo: result) }
+    try context.environment.withPatternVersion(pin.version) { try evaluate(rows, with: arguments, appendingTo: result) }
+  }
+
+  private func evaluate(_ rows: Rows, with arguments: [Values], appendingTo result: Vector) throws {
     let environment = context.environment
     var call = site.makeCall(environment)
     defer { site.recycle(&call) }

@@ -378,8 +378,9 @@ extension Binder {
     let given = try bindCondition(syntax.predicate, in: scope, clause: .index).flatMap { try folded($0).conjuncts }
     let matches = try scan.indexes.filter { rule in
       guard rule.index.isDeclaredUnique else { return false }
-      let keys = try rule.keys.map(folder.fold)
-      let predicate = try rule.predicate.flatMap { try folder.fold($0).conjuncts }
+      // The clause only names the index, which then finds the conflicts with its own version of regular expressions.
+      let keys = try rule.keys.map { try folder.fold($0.withoutPatternPins) }
+      let predicate = try rule.predicate.flatMap { try folder.fold($0.withoutPatternPins).conjuncts }
       return keys.allSatisfy(wanted.contains) && wanted.allSatisfy(keys.contains)
         && predicate.allSatisfy { $0.isImplied(by: given) }
     }.map(\.index)

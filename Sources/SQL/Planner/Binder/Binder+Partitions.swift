@@ -34,6 +34,8 @@ extension Binder {
     guard let text else { return nil }
     let scope = Scope()
     scope.add(Scope.Range(alias: "", columns: placeholders))
-    return try bind(Parser.expression(text: text), in: scope, clause: .check)
+    let condition = try bind(Parser.expression(text: text), in: scope, clause: .check)
+    // A constraint has one version of regular expressions, but the keys of the levels can differ.
+    return condition.patternVersions.count > 1 ? nil : condition
   }
 }

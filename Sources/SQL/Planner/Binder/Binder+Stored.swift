@@ -76,7 +76,9 @@ extension Binder {
     scope.add(
       Scope.Range(
         alias: "", columns: zip(table?.columns ?? [], ids).map { Output(name: String($0.id), value: reference($1)) }))
-    return try writtenBy(writers) { try bind(stored: stored, in: scope) }
+    let expression = try writtenBy(writers) { try bind(stored: stored, in: scope) }
+    // A default has the version of the statement that uses it.
+    return table == nil ? expression : PatternPinner(self).pin(expression, boundFrom: stored)
   }
 
   func bind(stored: StoredExpression, in scope: Scope) throws -> Expression {
@@ -96,6 +98,11 @@ extension Binder {
     }
   }
 
+  /// Whether a stored expression of a table or a domain may match a regular expression, and does so with PCRE2.
+  package func usesPCRE2(_ stored: StoredExpression, in table: TableDescriptor) throws -> Bool {
+    try stored.patternVersion == nil && bind(stored, in: table, columns: scope(for: table).columns).usesPCRE2
+  }
+
   /// Returns the form in which an expression over a table's columns is stored.
   package func stored(_ expression: Expression) throws -> StoredExpression {
     var stored = StoredExpression(text: try Deparser(self, isStored: true).text(expression))
@@ -112,11 +119,14 @@ extension Binder {
     }
     try functions.forEach(checkCanStore)
     stored.objects = objects.sorted()
+    stored.patternVersion = PatternPinner(self).storedVersion(of: expression)
     return stored
   }
 
   /// The built-in functions that release 1.2 lacks. The tests of the upgrade compare the functions of both releases.
-  private static let functionsOfFourthVersion: Set<String> = ["fs_as_of", "fs_last_commit", "fs_snapshot_at"]
+  private static let functionsOfFourthVersion: Set<String> = [
+    "fs_as_of", "fs_last_commit", "fs_old_patterns", "fs_snapshot_at",
+  ]
 
   /// The system tables that release 1.2 lacks.
   private static let tablesOfFourthVersion: Set<String> = [
@@ -161,7 +171,7 @@ extension Binder {
         try require(bind($0, in: table, columns: ids, by: writers), toBe: .bool, in: "CHECK").conjuncts
       } ?? [])
     if rule.isComputed, table.indexes.contains(where: { $0.oid == index.oid }) { try checkStyle(for: rule) }
-    return rule
+    return table.isPartitioned && rule.isComputed ? PatternPinner(self).checkingPartitions(rule, of: table) : rule
   }
 
   /// Release 1.0 had only the standard style, and therefore let an index convert dates and intervals to and from text. Its

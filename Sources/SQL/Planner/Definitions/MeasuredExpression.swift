@@ -15,7 +15,7 @@ package struct MeasuredExpression {
   {
     var stored: [StoredExpression] = []
     for (_, definition) in binder.names.catalog.statisticsObjects(of: table.oid) where definition.target != 0 {
-      stored += definition.expressions
+      stored += definition.expressions.map { $0.following(binder.context.patternVersion) }
     }
     for index in table.indexes where includingIndexes && !index.method.isInverted && !index.method.isApproximate {
       stored += index.columns.compactMap { $0.expression }

@@ -35,7 +35,8 @@ struct InlinableCall {
       !routine.isSecurityDefiner, routine.settings.isEmpty, routine.result != .void, !routine.result.isDomain,
       routine.source.utf8.count <= Self.sourceBytesMax, !binder.inlining.routines.contains(routine.oid),
       call.arguments.elementsEqual(routine.inputTypes, by: { $0.type.oid == $1.oid || Self.canRelabel($0, as: $1) }),
-      !call.arguments.contains(where: { $0.isVolatile }), binder.mayInline(by: rule)
+      call.function?.patternPin?.isForeign != true, !call.arguments.contains(where: { $0.isVolatile }),
+      binder.mayInline(by: rule)
     else { return nil }
     binder.context.charge(work: Parser.work(bytes: routine.source.utf8.count))
     guard let query = try Self.attempt({ try Parser.query(text: routine.source) }) else { return nil }

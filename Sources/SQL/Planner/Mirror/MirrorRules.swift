@@ -97,7 +97,11 @@ extension MirrorRules.Destination {
     let checks = try checked.checks.map { try binder.condition($0.expression, in: table, columns: ids) }
     changedConstraints = TableRules(table: checked, columns: ids, checks: checks, indexes: [])
 
-    let enforced: [[String]] = source.indexes.filter { $0.conflicts != nil }.map { index in
+    // A destination's index has the current regular expressions, under which other rows can conflict.
+    let alike = try source.indexes.filter { index in
+      try index.conflicts != nil && !index.expressions.contains { try binder.usesPCRE2($0, in: source) }
+    }
+    let enforced: [[String]] = alike.map { index in
       index.usedColumns.map { source.column($0).name }
     }
     changedConflictIndexes = table.indexes.compactMap { (index: IndexDescriptor) -> OID? in

@@ -11,7 +11,8 @@ final class PlanningScope {
     let database: OID
     /// Zero outside the default database, whose plans alone can use the tables of the row API.
     let directoryGeneration: UInt64
-    /// An encoding of the above, of the kind of authority, of the schemas of the search path, and of the settings with which literals are read.
+    /// An encoding of the above, of the kind of authority, of the version of regular expressions, of the schemas of the search path, and
+    /// of the settings with which literals are read.
     let bytes: [UInt8]
 
     func matches(_ other: Key) -> Bool { catalog === other.catalog && bytes.hasSameBytes(as: other.bytes) }
@@ -27,6 +28,7 @@ final class PlanningScope {
 
   private let hasPrivateCatalog: Bool
   private let actingOwner: String?
+  private let patternVersion: PatternVersion
   private let database: DatabaseDescriptor
   private let directoryGeneration: UInt64
   /// Whether the scope depends on more than `isCurrent` compares.
@@ -44,6 +46,8 @@ final class PlanningScope {
     bytes.appendLittleEndian(generation)
     bytes.append(UInt8(truncatingIfNeeded: settings.extraFloatDigits))
     bytes.append(session.identity.authority.kind.rawValue)
+    patternVersion = session.patternVersion
+    bytes.append(UInt8(patternVersion.rawValue))
     bytes.append(settings.disabledMethods.rawValue)
     withUnsafeBytes(of: settings.disabledRules.rawValue) { bytes += $0 }
     bytes.append(session.postgresVersion.rawValue << 1 | (settings.escapesBytes ? 1 : 0))
@@ -88,6 +92,6 @@ final class PlanningScope {
     return !isMomentary && key.catalog === transaction.stored
       && directoryGeneration == session.node.directoryGeneration && database == transaction.database
       && hasPrivateCatalog == transaction.hasPrivateCatalog && !transaction.definitions.hidesStorage
-      && session.statement.actingOwner == actingOwner
+      && session.statement.actingOwner == actingOwner && session.patternVersion == patternVersion
   }
 }

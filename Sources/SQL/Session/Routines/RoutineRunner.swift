@@ -34,14 +34,17 @@ package final class RoutineRunner {
     /// A body keeps the types that its first caller's search path has given its variables, and a domain has code. A session of the
     /// row API works for many roles, none of which may choose that code for another.
     let authority: Authority
+    /// A statement and an old index can call the routine alternately. A shared body would be planned again each time.
+    let patternVersion: PatternVersion
     var body: (any CompiledRoutine)?
     /// The `NestedStatements.generation` in which the caller has had the privilege EXECUTE.
     var authorizedIn: Int?
 
-    init(_ routine: BoundRoutine, trigger: OID?, _ authority: Authority) {
+    init(_ routine: BoundRoutine, trigger: OID?, _ authority: Authority, _ patternVersion: PatternVersion) {
       self.routine = routine
       self.trigger = trigger
       self.authority = authority
+      self.patternVersion = patternVersion
     }
 
     /// A running statement may still call the body that the catalog had before.
@@ -209,13 +212,15 @@ package final class RoutineRunner {
     }
     let oid = routine.descriptor.oid
     let authority = session.identity.authority
+    let patternVersion = session.patternVersion
     if let known = entries[oid]?.first(where: {
-      $0.trigger == trigger && $0.authority == authority && ($0.routine === routine || $0.serves(routine))
+      $0.trigger == trigger && $0.authority == authority && $0.patternVersion == patternVersion
+        && ($0.routine === routine || $0.serves(routine))
     }) {
       known.routine = routine
       return known
     }
-    let entry = Entry(routine, trigger: trigger, authority)
+    let entry = Entry(routine, trigger: trigger, authority, patternVersion)
     entries[oid, default: []].append(entry)
     entryCount += 1
     return entry

@@ -47,6 +47,7 @@ package final class SessionState: CatalogContext {
   package internal(set) var lastCommit: Timestamp?
 
   private(set) lazy var regularExpressions = RegularExpressionCache(memory)
+  var patterns = SessionPatterns()
   private(set) lazy var leafSelector = LeafSelector()
   private(set) lazy var parsedArguments = ParsedArguments()
   package private(set) lazy var textSearch = TextSearchCache()
@@ -234,6 +235,7 @@ package final class SessionState: CatalogContext {
     return cachedNames
   }
 
+  var patternVersion: PatternVersion { patterns.version(on: node) }
   package var timeZone: SQLTimeZone { settings.current.timeZone }
   package var dateTimeStyle: DateTimeStyle { settings.current.dateTimeStyle }
   package var escapesBytes: Bool { settings.current.escapesBytes }

@@ -101,7 +101,7 @@ extension StatementContext: FunctionContext {
   package var transactionTime: Int64 { session.transactionTime }
   package var statementTime: Int64 { timer.startTime }
   package var clockTime: Int64 { node.clockTime }
-  package var patternVersion: PatternVersion { clusterVersion >= .fourth ? .automaton : .pcre2 }
+  package var patternVersion: PatternVersion { session.patternVersion }
   package var regularExpressions: RegularExpressionCache { session.regularExpressions }
   package var parsedArguments: ParsedArguments { session.parsedArguments }
 
@@ -109,6 +109,16 @@ extension StatementContext: FunctionContext {
   package func name(of oid: OID, as type: SQLType) throws -> String? { try session.name(of: oid, as: type) }
   package func check(_ value: Datum, against domain: UserType) throws {
     try domainChecks.check(value, against: domain, self)
+  }
+  package func withPatternVersion(_ version: PatternVersion, _ body: () throws -> Void) rethrows {
+    guard version != patternVersion else { return try body() }
+    let outer = exchange(&session.patterns.pinned, with: version)
+    defer {
+      session.patterns.pinned = outer
+      // A routine in `body` has left the scope of the pinned version behind.
+      session.nested.noteScope()
+    }
+    try body()
   }
   package func awaitLocks() throws { try session.currentTransaction?.storage.awaitLocks() }
   package func beginEffect() throws {

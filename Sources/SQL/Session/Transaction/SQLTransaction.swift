@@ -92,6 +92,7 @@ package final class SQLTransaction {
     locks = TransactionLocks(storage, node.staleCatalogs)
     definitions = TransactionCatalog(of: database, storage, node)
     definitions.use(cached: node.catalog(of: database), with: session.temporary.schema)
+    session.patterns.beginTransaction(on: node)
     // The mode that the statement had in an earlier transaction does not apply to this one.
     statements.current.readMode = .snapshot
     session.timer.startTransaction(timeout: session.settings.current.transactionTimeout)
@@ -115,6 +116,7 @@ package final class SQLTransaction {
     definitions.reset()
     definitions.use(cached: node.catalog(of: database), with: session.temporary.schema)
     foreignKeys.reset()
+    session.patterns.beginTransaction(on: node)
     if !changedRows.isEmpty { changedRows.reset() }
     session.timer.startTransaction(timeout: settings.transactionTimeout)
     statements.current.readMode = .snapshot

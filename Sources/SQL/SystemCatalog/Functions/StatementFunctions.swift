@@ -25,6 +25,7 @@ enum StatementFunctions {
       }
       InputFunctions.add(to: &table)
       RoutineCheckFunction.add(to: &table)
+      OldPatternListing.add(to: &table)
       PastFunctions.add(to: &table)
     }
   }

@@ -61,13 +61,15 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case clocks
   /// Tables that are distributed, gathered and changed online beside their writers and a slot.
   case rewrites
+  /// Indexes with regular expressions, while the upgrade is finalized. No seed chooses it.
+  case patterns
 
   /// About a seventh of the seeds are mixed.
   init(seed: UInt64) {
     let position = Int(seed % 97)
     let others: [Self] = [
       .mixed, .paths, .reclaims, .cached, .lists, .expiry, .handles, .neighbours, .history, .clientLeases, .planned,
-      .clocks, .rewrites,
+      .clocks, .rewrites, .patterns,
     ]
     let choices = Self.allCases.filter { !others.contains($0) }
     let fourth: Self =
@@ -101,6 +103,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .handles: [SystemColumnWorkload.table]
     case .neighbours: [NeighbourWorkload.table] + NeighbourWorkload.indexes
     case .history: [HistoryWorkload.table]
+    case .patterns: [PatternWorkload.table]
     case .expiry: ExpiryWorkload.tables
     case .clocks: [ClockWorkload.table]
     case .fences: FencedTable.names
@@ -141,6 +144,7 @@ extension Traits {
     }
     // At cluster version 3, each node trusts its own clock.
     if focus == .clocks { upgradedAt = .zero }
+    if focus == .patterns, !options.standby { upgradedAt = .zero + .seconds(8) }
     if focus == .rewrites {
       upgradedAt = .zero
       // Each partition and each of its indexes has pages of its own.

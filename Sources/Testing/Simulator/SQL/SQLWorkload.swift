@@ -110,6 +110,7 @@ final class SQLWorkload {
     if clients.focus == .handles { try handles.createSchema(connection) }
     if clients.focus == .neighbours { try neighbours.createSchema(connection) }
     if clients.focus == .history { try connection.query(HistoryWorkload.schema) }
+    if clients.focus == .patterns { try connection.query(PatternWorkload.schema) }
     if clients.focus == .storage { try connection.query(StorageWorkload.schema) }
     if clients.focus == .planned { try planned.createSchema(connection) }
   }
@@ -143,6 +144,7 @@ final class SQLWorkload {
     case .handles: try handles.act(connection)
     case .neighbours: try neighbours.act(connection)
     case .history: try history.act(connection)
+    case .patterns: try PatternWorkload(clients).act(connection)
     case .storage: try storage.act(connection)
     case .fences: try fences?.act(connection)
     case .rewrites: try rewrites?.act(connection)
@@ -455,7 +457,7 @@ final class SQLWorkload {
     let storageTables = try clients.focus == .storage ? StorageWorkload.storedTables(connection) : 0
     let expiryTables = clients.focus == .expiry ? ExpiryWorkload.storedTables : 0
     let clockTables = clients.focus == .clocks ? ClockWorkload.storedTables : 0
-    let singleTables = [.paths, .handles, .neighbours, .history].contains(clients.focus) ? 1 : 0
+    let singleTables = [.paths, .handles, .neighbours, .history, .patterns].contains(clients.focus) ? 1 : 0
     let exclusionTables = clients.focus == .exclusion ? ExclusionWorkload.tables.count : 0
     let rewriteTables = try rewrites?.storedTables(connection) ?? 0
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.

@@ -1,0 +1,122 @@
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Decides whether a routine may match a regular expression, by itself or through anything that it uses (Docs/Decisions/0381).
+///
+/// The catalog has no dependencies for a quoted body, so each of its names counts as that of a routine or a relation in any schema. The
+/// answer is false only if that is certain.
+package struct PatternSearch {
+  private let catalog: CatalogSnapshot
+  private var waiting: [OID] = []
+  /// Never iterated.
+  private var seen: Set<OID> = []
+
+  /// Operators and keywords that match a regular expression or apply a `jsonpath`, and those that run code which the text does not name.
+  private static let suspectWords: Set<String> = [
+    "~", "~*", "!~", "!~*", "@?", "@@", "similar", "json_exists", "json_query", "json_table", "json_value", "create",
+    "delete", "do", "execute", "insert", "merge", "update", "ts_rewrite", "ts_stat",
+  ]
+  /// A text can use these without their symbols, as in BETWEEN or LIKE.
+  private static let impliedOperators: Set<String> = ["=", "<>", "<", "<=", ">", ">=", "~~", "~~*", "!~~", "!~~*"]
+
+  /// A user's routine is examined once for each version of the catalog, so the answer follows a replacement of any function.
+  package static func mayMatch(_ routine: RoutineDescriptor, in catalog: CatalogSnapshot) -> Bool {
+    guard routine.language != .c, routine.oid >= 16_384 else { return mayMatch(builtIn: routine) }
+    let oid = routine.oid
+    if let known = catalog.stored.matchingRoutines.withLock({ $0[oid] }) { return known }
+    var search = PatternSearch(catalog: catalog)
+    let result = search.findsMatch(from: oid)
+    catalog.stored.matchingRoutines.withLock { $0[oid] = result }
+    return result
+  }
+
+  private init(catalog: CatalogSnapshot) { self.catalog = catalog }
+
+  private static func mayMatch(builtIn routine: RoutineDescriptor) -> Bool {
+    // The extension `citext` implements two more functions with patterns.
+    let isCaseless = routine.inputTypes.first == .citext && ["replace", "split_part"].contains(routine.source)
+    return isCaseless || mayMatch(builtInNamed: routine.name) || mayMatch(builtInNamed: routine.source)
+  }
+
+  private static func mayMatch(builtInNamed name: String) -> Bool { name == "substring" || isSuspect(name) }
+
+  private static func isSuspect(_ word: String) -> Bool {
+    suspectWords.contains(word) || word.hasPrefix("regexp_") || word.hasPrefix("jsonb_path_")
+      || word.hasSuffix("regexeq") || word.hasSuffix("regexne")
+  }
+
+  private mutating func findsMatch(from start: OID) -> Bool {
+    waiting = [start]
+    while let oid = waiting.popLast() {
+      if seen.insert(oid).inserted, examine(oid) { return true }
+    }
+    return false
+  }
+
+  /// Returns whether an object itself may match a regular expression. Otherwise it adds the objects that it uses to `waiting`.
+  private mutating func examine(_ oid: OID) -> Bool {
+    switch catalog.stored.index[oid]?.entry {
+    case .routine(let routine)?:
+      guard routine.language != .c else { return Self.mayMatch(builtIn: routine) }
+      waiting += routine.usedObjects
+      let defaults: [String] = routine.parameters.compactMap { $0.defaultValue?.text }
+      return routine.aggregate != nil || ([routine.source] + defaults).contains { examine(text: $0) }
+    case .view(let view)?:
+      waiting += view.references.map { $0.oid }
+      return examine(text: view.text)
+    case .table(let table)?: return !table.rowSecurity.policies.isEmpty
+    case .addOn(let addOn)?:
+      guard let support = addOn.operation?.function else { return false }
+      if let name = support.builtInName { return Self.mayMatch(builtInNamed: name) }
+      waiting.append(support.oid)
+      return false
+    default: return false
+    }
+  }
+
+  private mutating func examine(text: String) -> Bool {
+    catalog.context.charge(work: Parser.work(bytes: text.utf8.count))
+    guard let words = Self.words(of: text) else { return true }
+    for (position, word) in words.enumerated() {
+      if Self.isSuspect(word) || word == "substring" && !Self.takesPosition(words[(position + 1)...]) { return true }
+      waiting += catalog.routines(named: word).map { $0.oid } + catalog.relations(named: word).map { $0.identity.oid }
+    }
+    for addOn in catalog.operatorsAndCasts
+    where addOn.kind == .cast || Self.impliedOperators.contains(addOn.name) || words.contains(addOn.name) {
+      waiting.append(addOn.oid)
+    }
+    return false
+  }
+
+  /// Returns the tokens of a text, with names in their stored form and every string constant as `'`. Returns nil if the text is
+  /// invalid, or has a name with escapes.
+  private static func words(of source: String) -> [String]? {
+    let text = Array(source.utf8)
+    let tokens = Tokens(text)
+    guard tokens.failure == nil else { return nil }
+    var words: [String] = []
+    for range in tokens.list.map({ $0.range }) {
+      let token = text[range]
+      guard !token.starts(with: "u&\"".utf8), !token.starts(with: "U&\"".utf8) else { return nil }
+      let isString = token.first?.is("\"") == false && (token.first?.is("$") == true || token.contains { $0.is("'") })
+      words.append(isString ? "'" : Quoting.identifiers(in: String(utf8: token), separator: ".")?.first ?? ".")
+    }
+    return words
+  }
+
+  /// Whether the tokens after `substring` are a list whose second argument is an integer constant, and so no pattern.
+  private static func takesPosition(_ words: ArraySlice<String>) -> Bool {
+    let separators = [",", "from", "for"]
+    var rest = words
+    guard rest.popFirst() == "(" else { return false }
+    var depth = 1
+    while depth > 0, let word = rest.popFirst() {
+      if word == "(" || word == "[" { depth += 1 }
+      if word == ")" || word == "]" { depth -= 1 }
+      guard depth == 1, separators.contains(word) else { continue }
+      guard let number = rest.popFirst(), let next = rest.first else { return false }
+      return Int(number) != nil && (next == ")" || separators.contains(next))
+    }
+    return false
+  }
+}
