@@ -27,6 +27,7 @@ package struct Finding: Encodable, Equatable {
     case reachedShare = "reached-share"
     case hotKey = "hot-key"
     case saturatedLane = "saturated-lane"
+    case oldPatterns = "old-patterns"
     case tableLimit = "table-limit"
     case latency
     case stall

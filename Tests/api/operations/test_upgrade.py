@@ -424,13 +424,21 @@ def crc32c(data):
 class ClusterAtVersion2(Cluster):
     """Replaces the version that `fscluster init` has recorded (`PeerMemory`), so that release 1.2 keeps to the formats of release 1.1."""
 
+    VERSION = 2
+
     def __init__(self, name):
         super().__init__(name)
-        slot = b"FSpeers2" + struct.pack("<QIIHH", 1, 0, 0, 2, 2)
+        slot = b"FSpeers2" + struct.pack("<QIIHH", 1, 0, 0, self.VERSION, self.VERSION)
         for node in NODES:
             with open(f"{self.path}/n{node}/data/peers", "r+b") as file:
                 file.seek(16 << 10)
                 file.write(slot + struct.pack("<I", crc32c(slot)))
+
+
+class ClusterAtVersion3(ClusterAtVersion2):
+    """Likewise, so that this release keeps to the formats of release 1.2."""
+
+    VERSION = 3
 
 
 @unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "FS_PREVIOUS_RELEASE is not set")

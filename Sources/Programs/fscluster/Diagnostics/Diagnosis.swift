@@ -20,6 +20,7 @@ struct Diagnosis {
   /// What `fscluster status` would show. Nil if no node knows a leader.
   var cluster: ClusterInfo?
   var saturatedGroups: [SaturatedGroup] = []
+  var oldPatterns: [OldPatternObject] = []
 
   var report: DoctorReport {
     let applications = ApplicationRules(survey: after, thresholds: thresholds)
@@ -33,6 +34,7 @@ struct Diagnosis {
       all += NodeRules(before: before[node.node], report: node).findings
     }
     all += standby + authorities + applications.findings + saturatedGroups.map(\.finding)
+    all += oldPatterns.map(\.finding)
     return DoctorReport(
       examined: after.reports.map(\.node),
       findings: all.filter { $0.severity == .critical } + all.filter { $0.severity != .critical })

@@ -50,9 +50,12 @@ struct DoctorOptions: ParsableArguments {
     let before = try surveyor.survey()
     sleep(Self.pauseSeconds)
     let after = try surveyor.survey(query: query)
+    let cluster = surveyor.clusterInfo(from: after)
+    // Queries would only wait for their timeouts otherwise.
+    let isAvailable = after.silent.isEmpty && cluster != nil && cluster?.unavailable?.isEmpty != false
     return Diagnosis(
-      before: before, after: after, thresholds: thresholds, cluster: surveyor.clusterInfo(from: after),
-      saturatedGroups: surveyor.saturatedGroups(in: after))
+      before: before, after: after, thresholds: thresholds, cluster: cluster,
+      saturatedGroups: surveyor.saturatedGroups(in: after), oldPatterns: isAvailable ? surveyor.oldPatterns() : [])
   }
 
   static func seconds(_ text: String, _ option: String) throws(CommandError) -> UInt64 {

@@ -105,6 +105,7 @@ final class NodeSurveyor {
   }
 
   func saturatedGroups(in survey: Survey) -> [SaturatedGroup] { SaturatedGroup.all(in: survey, cluster) }
+  func oldPatterns() -> [OldPatternObject] { OldPatternObject.all(in: cluster) }
 
   private static func report(_ outcome: Outcome) -> NodeDiagnostics? {
     guard case .success(let response) = outcome, response.isSuccess else { return nil }
