@@ -17,7 +17,7 @@ struct OldPatternListing {
   static func add(to table: inout FunctionTable) {
     let fields = [Field("kind", .text), Field("object", .text), Field("owner", .text), Field("statement", .text)]
     let body = Function.Body.rows(fields: fields) { call in
-      var listing = try OldPatternListing(call.session)
+      var listing = try OldPatternListing(call.session.statement)
       try listing.addAll()
       var remaining = listing.rows.makeIterator()
       return { remaining.next() }
@@ -25,9 +25,9 @@ struct OldPatternListing {
     table.add("fs_old_patterns", [], .record, [.stable, .runsStatements], body: body)
   }
 
-  private init(_ session: SessionState) throws {
-    context = session.statement
-    names = try session.names().searching(only: [])
+  private init(_ context: StatementContext) throws {
+    self.context = context
+    names = try context.names().searching(only: [])
   }
 
   private mutating func addAll() throws {
