@@ -22,6 +22,8 @@ package final class StoredCatalog: Sendable {
   /// Nil unless the extension `pg_hint_plan` is installed.
   package let storedHints: [StoredHint]?
   let index: CatalogIndex
+  /// The answers of `PatternSearch`, by routine. Never iterated.
+  let matchingRoutines = SessionMutex<[OID: Bool]>([:])
   private let statisticsByTable: SortedMap<OID, CatalogObject>
 
   package static let empty: StoredCatalog = {
