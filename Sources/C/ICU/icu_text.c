@@ -41,6 +41,15 @@ size_t fs_collator_key(const fs_collator *collator, const uint8_t *text, size_t 
   return needed < 0 ? 0 : (size_t)needed;
 }
 
+int fs_collator_compares_like_keys(const fs_collator *collator) {
+  const UCollator *rules = (const UCollator *)collator;
+  UErrorCode status = U_ZERO_ERROR;
+  return ucol_getReorderCodes(rules, NULL, 0, &status) == 0 &&
+         ucol_getAttribute(rules, UCOL_ALTERNATE_HANDLING, &status) == UCOL_NON_IGNORABLE &&
+         ucol_getAttribute(rules, UCOL_FRENCH_COLLATION, &status) == UCOL_OFF &&
+         ucol_getAttribute(rules, UCOL_STRENGTH, &status) != UCOL_IDENTICAL && U_SUCCESS(status);
+}
+
 int fs_collator_compare(const fs_collator *collator, const uint8_t *a, size_t a_length, const uint8_t *b, size_t b_length) {
   UErrorCode status = U_ZERO_ERROR;
   UCollationResult order = ucol_strcollUTF8(

@@ -17,7 +17,11 @@ void fs_collator_version(const fs_collator *collator, char *version);
 /// is exhausted.
 size_t fs_collator_key(const fs_collator *collator, const uint8_t *text, size_t length, uint8_t *key, size_t capacity);
 
-/// Returns -1, 0 or 1, as a comparison of the two sort keys would. Returns 0 if memory is exhausted.
+/// Returns 1 if `fs_collator_compare` agrees with the sort keys. It can disagree if the rules reorder scripts or digits, ignore
+/// punctuation, compare accents backwards, or have the identical level.
+int fs_collator_compares_like_keys(const fs_collator *collator);
+
+/// Returns -1, 0 or 1. Returns 0 if memory is exhausted.
 int fs_collator_compare(const fs_collator *collator, const uint8_t *a, size_t a_length, const uint8_t *b, size_t b_length);
 
 typedef enum {

@@ -80,8 +80,11 @@ package final class Collator: @unchecked Sendable {
   /// Returns the text from which a deterministic collator has made a key.
   package func text(inKey key: [UInt8]) -> [UInt8] { Array(key.drop { $0 != 0 }.dropFirst()) }
 
+  /// Whether `compare` may be called. Keys define the order, and under some rules ICU's direct comparison disagrees with them.
+  package var comparesLikeKeys: Bool { fs_collator_compares_like_keys(handle) != 0 }
+
   /// Returns the order of the keys of two strings, or 0 if only their bytes can tell them apart. `keyed` must have had its key
-  /// computed. Throws 54000.
+  /// computed. Requires `comparesLikeKeys`. Throws 54000.
   package func compare(_ text: [UInt8], _ keyed: [UInt8]) throws -> Int {
     var marks = CombiningMarks()
     try Self.check(text, &marks, searchesMarks: true)

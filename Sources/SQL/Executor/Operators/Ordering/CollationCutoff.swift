@@ -23,7 +23,7 @@ final class CollationCutoff {
   init?(_ key: SortColumn, computedBy plan: Plan, from input: VectorSet, _ sorter: RowSorter) {
     guard case .project(let projections) = plan.operation, !projections.contains(where: { $0.value.isVolatile }),
       let value = projections.first(where: { $0.column == key.column })?.value, value.collationConversion == .key,
-      let collator = value.function?.collator, collator.isDeterministic,
+      let collator = value.function?.collator, collator.isDeterministic, collator.comparesLikeKeys,
       [.text, .varchar].contains(value.arguments[0].type),
       let strings = value.arguments[0].column.flatMap({ input[$0] })
     else { return nil }
