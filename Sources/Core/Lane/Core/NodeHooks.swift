@@ -32,6 +32,11 @@ package protocol NodeHooks: AnyObject {
   /// Runs a read of several rows at a new timestamp instead of at the latest version.
   func readAtNewTimestamp(_ handle: RequestHandle)
 
+  // MARK: From LockDrain
+
+  /// See `SequenceService.releaseReserves`.
+  func releaseSequenceReserves(in replica: Replica, before change: PlannedChange) -> Bool
+
   // MARK: From RaftDriver
 
   /// A replica's role, leader or membership has changed.

@@ -11,6 +11,9 @@
 // attempt have ended. One long transaction therefore delays the others only once. The next attempt is twice as long. The
 // minimum pause grows faster, so that a succession of long transactions cannot stall the others again and again.
 //
+// When no transaction is left, the leader stores the exact values of its sequences. The gate stays shut for that commit, but only briefly:
+// a failure costs nothing more than a gap.
+//
 // A transaction may hold locks in one draining shard and need another, perhaps in another lane or node. The gate therefore admits
 // every transaction that is older than the shard's youngest holder. A transaction then waits at a gate only for older ones, so
 // gates cannot form a cycle, and only finitely many transactions are admitted. A cycle that also includes a wait for a row lock
@@ -68,6 +71,8 @@ package final class LockDrain {
     /// The results of the last check that could read the shard's writers.
     var oldestAwaited: TransactionID?
     var awaitsLoad = false
+    /// Set once the reserves of sequences are being released: the time after which the change no longer waits for that.
+    var releaseDeadline: Instant?
 
     init(_ replica: Replica, _ change: PlannedChange) {
       self.replica = replica
@@ -84,6 +89,7 @@ package final class LockDrain {
     func restart() {
       phase = .pause(until: .zero, outlasting: [])
       failedAttempts = 0
+      releaseDeadline = nil
     }
   }
 
@@ -97,6 +103,7 @@ package final class LockDrain {
   package static let renewalTime = Nanoseconds.milliseconds(500)
   /// How long a drain waits for the job's next call.
   private static let renewalGrace = Nanoseconds.seconds(1)
+  private static let releaseTime = Nanoseconds.milliseconds(250)
   private static let lastAttemptTime = Nanoseconds.seconds(2)
   /// Polling keeps the drain off the path that releases locks.
   private static let checkInterval = Nanoseconds.milliseconds(5)
@@ -188,7 +195,8 @@ package final class LockDrain {
   private func closeOrWait(_ drain: Drain) {
     let replica = drain.replica
     let awaited = AwaitedTransactions(by: drain.change, in: replica, store: lane.store)
-    let ready = drain.callers.firstIndex { awaited.isEmpty || $0.expiry == .mandatory && $0.deadline <= lane.now }
+    let isFree = awaited.isEmpty && !drain.callers.isEmpty && hasReleasedReserves(drain)
+    let ready = drain.callers.firstIndex { isFree || $0.expiry == .mandatory && $0.deadline <= lane.now }
     if let ready { return close(drain, for: drain.callers.remove(at: ready)) }
     let hasLongHolder = awaited.holders.contains { replica.locks?.holder($0)?.hasOutlastedDrain == true }
     if awaited.isComplete {
@@ -199,12 +207,21 @@ package final class LockDrain {
     let isLastAttempt = drain.callers.contains {
       $0.expiry == .mandatory && $0.deadline - lane.now <= Self.lastAttemptTime
     }
-    guard drain.isAttempting || isLastAttempt else { return openGate(of: replica) }
+    let isReleasing = lane.now < drain.releaseDeadline ?? .zero
+    guard drain.isAttempting || isLastAttempt || isReleasing else { return openGate(of: replica) }
     let gate = gate(of: replica)
     // The refills of sequences pass the gate, and must not let in everything that is older.
     gate.admission = .through(awaited.all.filter { !$0.belongs(to: SequenceService.user) }.map(\.begin).max() ?? .zero)
     gate.awaited = awaited.all
     if let locks = replica.locks { resume(gate.takeAdmitted(locks)) }
+  }
+
+  /// Also returns true if the release has taken too long.
+  private func hasReleasedReserves(_ drain: Drain) -> Bool {
+    guard !lane.hooks.releaseSequenceReserves(in: drain.replica, before: drain.change) else { return true }
+    let deadline = drain.releaseDeadline ?? lane.now + Self.releaseTime
+    drain.releaseDeadline = deadline
+    return lane.now >= deadline
   }
 
   private func advancePhase(of drain: Drain, _ awaited: AwaitedTransactions, hasLongHolder: Bool) {
@@ -215,6 +232,7 @@ package final class LockDrain {
       for id in transactions { drain.replica.locks?.holder(id)?.hasOutlastedDrain = true }
       drain.phase = .pause(until: lane.now + drain.pauseTime, outlasting: Set(transactions))
       drain.failedAttempts += 1
+      drain.releaseDeadline = nil
     case .pause(let until, let outlasting):
       guard lane.now >= until, !drain.callers.isEmpty, awaited.isComplete, !awaited.hasLoad, !hasLongHolder,
         outlasting.isDisjoint(with: awaited.writers)

@@ -13,7 +13,7 @@ package enum PlannedChange: Equatable {
   /// A detach moves one table, which must have no intents.
   case table(TableID)
 
-  fileprivate func moves(_ key: [UInt8]) -> Bool {
+  func moves(_ key: [UInt8]) -> Bool {
     switch self {
     case .leadership: true
     case .rows(let start): ![UInt8].precedes(key, start)

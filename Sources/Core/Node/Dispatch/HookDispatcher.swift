@@ -142,6 +142,10 @@ final class HookDispatcher: NodeHooks {
     transactions.participant.waitsForLock(replica, handle)
   }
 
+  func releaseSequenceReserves(in replica: Replica, before change: PlannedChange) -> Bool {
+    transactions.sequences.releaseReserves(in: replica, before: change)
+  }
+
   var sqlTables: SQLTableRequests { transactions.sqlTables }
 
   func runAcrossShards(_ handle: RequestHandle) { lane.tracer.within(handle) { transactions.batches.run(handle) } }

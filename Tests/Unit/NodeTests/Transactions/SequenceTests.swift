@@ -101,13 +101,25 @@ import Testing
     #expect(world.commits <= 2)
   }
 
-  @Test func aNewLeaderSkipsTheReserveAndTheOldOneDoesNotReturnToIt() throws {
+  @Test func aPlannedChangeOfLeaderSkipsNoValue() throws {
+    let world = try World()
+    var expected: Int64 = 0
+    for (leader, count) in [(1, 3), (0, 40), (2, 1), (1, 5), (0, 3)] {
+      for node in 0..<count {
+        expected += 1
+        #expect(try world.next(at: node % 3) == [expected])
+      }
+      try world.moveLeader(to: leader)
+      #expect(try world.stored() == expected)
+    }
+  }
+
+  @Test func aCrashSkipsTheReserve() throws {
     let world = try World()
     for _ in 1...3 { try world.next() }
-    try world.moveLeader(to: 1)
-    #expect(try world.execute(.read).first?.counter?.value == 34)
-    try world.moveLeader(to: 0)
-    #expect(try world.next() == [35])
+    try world.harness.restart(0)
+    world.harness.pass(.seconds(5))
+    #expect(try world.next(at: 1) == [35])
   }
 
   @Test func aRarelyUsedSequenceReservesNothing() throws {

@@ -16,6 +16,8 @@ import FSTables
 /// reserve is therefore used only for requests that arrived while its version was the latest, which makes them
 /// linearizable.
 ///
+/// Before a planned change takes a counter away, `releaseReserves` stores its exact value, so that the next leader skips nothing.
+///
 /// Invariants:
 /// - The committed row is never before a value that was handed out.
 /// - A sequence has at most one read or transaction in progress. Meanwhile, all its requests are queued.
@@ -34,7 +36,12 @@ package final class SequenceService {
     var reserve: SequenceReserve?
     var size = ReserveSize()
     /// In order of arrival. A read or a transaction is in progress exactly while there are some.
-    var waiting: [(handle: RequestHandle, operation: SequenceOperation)] = []
+    /// A release for a planned change has no handle.
+    var waiting: [(handle: RequestHandle?, operation: SequenceOperation)] = []
+    /// Until this time a planned change is expected, and a refill reserves no spare values.
+    var exactUntil = Instant.zero
+
+    var isReleasing: Bool { waiting.contains { $0.handle == nil } }
 
     init(key: [UInt8]) { self.key = key }
   }
@@ -54,6 +61,10 @@ package final class SequenceService {
   private static let entriesMax = 16_384
   /// The time for one read or transaction. It serves many requests, so it does not depend on their deadlines.
   private static let stepTime = Nanoseconds.seconds(10)
+  /// How long after its release a counter stays exact, unless its shard is still being drained.
+  private static let exactTime = Nanoseconds.seconds(1)
+  /// The releases that one planned change runs at the same time.
+  private static let releasesMax = 64
   private static let invalidRow = Problem(
     .internalError, "The counter of a sequence is invalid. Repair it with setval.")
 
@@ -90,6 +101,28 @@ package final class SequenceService {
     if entry.waiting.count == 1 { readRow(of: entry) }
   }
 
+  /// Starts to store the exact values of the counters that a change takes from this leader. Returns true once none is left to store.
+  package func releaseReserves(in replica: Replica, before change: PlannedChange) -> Bool {
+    var running = 0
+    var unreleased: [Entry] = []
+    for entry in entries.values where replica.machine.owns(entry.key) && change.moves(entry.key) {
+      if entry.isReleasing {
+        running += 1
+      } else if lane.now >= entry.exactUntil, !entry.waiting.isEmpty || entry.reserve?.values.count ?? 0 > 0 {
+        unreleased.append(entry)
+      } else {
+        entry.exactUntil = lane.now + Self.exactTime
+      }
+    }
+    unreleased.sort { [UInt8].precedes($0.key, $1.key) }
+    for entry in unreleased.prefix(max(0, Self.releasesMax - running)) {
+      entry.exactUntil = lane.now + Self.exactTime
+      entry.waiting.append((nil, .release))
+      if entry.waiting.count == 1 { readRow(of: entry) }
+    }
+    return running == 0 && unreleased.isEmpty
+  }
+
   private func addEntry(for key: [UInt8]) -> Entry {
     if entries.count >= Self.entriesMax { entries = entries.filter { !$0.value.waiting.isEmpty } }
     let entry = Entry(key: key)
@@ -121,9 +154,9 @@ package final class SequenceService {
   @discardableResult private func reply(toFirst count: Int, of entry: Entry) -> Bool {
     var ended = 0
     for (handle, operation) in entry.waiting.prefix(count) {
-      if router.requests[handle] != nil {
+      if handle.map({ router.requests[$0] != nil }) ?? true {
         guard let values = entry.reserve?.execute(operation) else { break }
-        router.finish(handle, Reply(.sequence(values)))
+        if let handle { router.finish(handle, Reply(.sequence(values))) }
       }
       ended += 1
     }
@@ -141,7 +174,7 @@ package final class SequenceService {
   /// After a change of leader, the requests are retried there, whatever has failed here.
   private func endAll(of entry: Entry, with failure: Reply) {
     let reply = replicaSet.replica(client.shard(of: entry.key))?.isLeader == false ? Reply.staleRoute : failure
-    for (handle, _) in exchange(&entry.waiting, with: []) { router.finish(handle, reply, isFinal: true) }
+    for case (let handle?, _) in exchange(&entry.waiting, with: []) { router.finish(handle, reply, isFinal: true) }
     proceed(entry)
   }
 
@@ -230,6 +263,10 @@ package final class SequenceService {
     for (_, operation) in entry.waiting {
       if let demand = operation.demand, demand.rule == rule { total += demand.count }
     }
+    guard lane.now >= entry.exactUntil, let replica = replicaSet.replica(reserve.leadership.shard), replica.isLeader,
+      replica.machine.owns(entry.key), entry.exactUntil == .zero || replica.lockGate == nil
+    else { return reserve.refill(by: rule, count: total, spare: 0) }
+    entry.exactUntil = .zero
     return reserve.refill(by: rule, count: total, spare: entry.size.noteRefill(at: lane.now))
   }
 }
