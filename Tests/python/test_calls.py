@@ -173,6 +173,12 @@ class Calls(ClusterCase):
         self.assertEqual((result, result.rows_as(dict)), (filestore.SQLResult(["total", "note"], [[3, "x"]], 1), [{"total": 3, "note": "x"}]))
         self.assertEqual(self.rejects("invalid-argument", shop.sql, "selec").problem.members["sqlstate"], "42601")
 
+    def test_numeric_results_of_sql_keep_their_digits(self):
+        result = self.client.sql("select 12345678901234567890.10, 2::numeric, array[[0.1, null]], 'Infinity'::numeric, 0.5::float8, '[0.5]'::json")
+        expected = [Decimal("12345678901234567890.10"), Decimal(2), [[Decimal("0.1"), None]], Decimal("Infinity"), 0.5, [0.5]]
+        self.assertEqual(repr(result.rows), repr([expected]))
+        self.assertEqual(self.client.sql("select sum(2::bigint) as total").rows_as(dict[str, int]), [{"total": 2}])
+
     def test_bytes_as_parameters_of_sql(self):
         self.client.sql("create table blobs (k bytea primary key, v bytea)")
         self.client.sql("insert into blobs values ($1, $2)", b"\x00\xff", bytearray(b"abc"))

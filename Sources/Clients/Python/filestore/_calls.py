@@ -173,13 +173,20 @@ class Column:
 class SQLResult:
     columns: list[str]
     rows: list[list[Any]]
-    """The values have the form that SQL's `to_json` gives them."""
+    """A `numeric` is a `Decimal`. Other values have the form that SQL's `to_json` gives them."""
     affected: int
     """The number of rows that were returned or written."""
 
     def rows_as(self, row_type: type[Row]) -> list[Row]:
         """Converts the rows by the names of their columns. Raises `CodingError` if they do not fit."""
-        return [_coding.convert(dict(zip(self.columns, row)), row_type) for row in self.rows]
+        return [_coding.convert(dict(zip(self.columns, map(_with_integers, row))), row_type) for row in self.rows]
+
+
+def _with_integers(value: Any) -> Any:
+    """Lets a `numeric` without a point, such as a sum of integers, fill a field of type `int`."""
+    if isinstance(value, list):
+        return [_with_integers(element) for element in value]
+    return int(value) if isinstance(value, Decimal) and value.as_tuple().exponent == 0 else value
 
 
 @dataclass(frozen=True)
@@ -416,4 +423,16 @@ def sql(statement: str, parameters: Sequence[object], database: str | None, once
 
 def read_sql(response: Response) -> SQLResult:
     result = _coding.decode(response.body)
+    numeric = [position for position, column in enumerate(result["columns"]) if column["type"] in ("numeric", "numeric[]")]
+    if numeric:
+        for row, exact in zip(result["rows"], _coding.decode(response.body, is_exact=True)["rows"]):
+            for position in numeric:
+                row[position] = _decimals(exact[position])
     return SQLResult([column["name"] for column in result["columns"]], result["rows"], result["affected"])
+
+
+def _decimals(value: Any) -> Any:
+    """Converts a `numeric` or an array of them. NaN and the infinities arrive as strings."""
+    if isinstance(value, list):
+        return [_decimals(element) for element in value]
+    return None if value is None else Decimal(value)

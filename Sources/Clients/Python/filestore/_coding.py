@@ -53,9 +53,10 @@ def _bytea_text(value: bytes | bytearray | memoryview) -> str:
     return "\\x" + value.hex()
 
 
-def decode(body: bytes) -> Any:
+def decode(body: bytes, *, is_exact: bool = False) -> Any:
+    """With `is_exact`, every number is a `Decimal`."""
     try:
-        return json.loads(body)
+        return json.loads(body, parse_float=Decimal, parse_int=Decimal) if is_exact else json.loads(body)
     except ValueError as error:
         raise CodingError(f"The response is not valid JSON: {error}") from error
 
