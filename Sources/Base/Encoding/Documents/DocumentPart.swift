@@ -124,9 +124,17 @@
   /// One step of the operator `#>`. The text is an index within an array, and a key elsewhere.
   package func following(_ step: UnsafeRawBufferPointer) throws(Damage) -> DocumentPart? {
     guard kind == .array else { return try member(step) }
-    let hasPlus = step.count > 1 && step[0] == UInt8(ascii: "+") && step[1] != UInt8(ascii: "-")
-    guard let index = Int64(decimal: step.rest(hasPlus ? 1 : 0)) else { return nil }
-    return try element(Int(index))
+    guard let index = Self.arrayIndex(step) else { return nil }
+    return try element(index)
+  }
+
+  /// Reads a step of a path as an index of 32 bits. As in C's `strtol`, white space and a sign may precede the digits.
+  package static func arrayIndex(_ step: UnsafeRawBufferPointer) -> Int? {
+    var start = 0
+    while start < step.count, step[start] == 0x20 || step[start] &- 9 < 5 { start += 1 }
+    if start + 1 < step.count, step[start] == UInt8(ascii: "+"), step[start + 1] != UInt8(ascii: "-") { start += 1 }
+    guard let index = Int64(decimal: step.rest(start)), Int32(exactly: index) != nil else { return nil }
+    return Int(index)
   }
 
   /// The operator `?`: whether the text is a key, an element, or the value itself.

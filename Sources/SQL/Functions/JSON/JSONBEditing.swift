@@ -156,11 +156,11 @@ enum JSONBEditing {
     guard container.kind == .array else {
       return step.bytes.withBytes { container.position(ofKey: $0) }.map { $0..<$0 + 1 } ?? end
     }
-    guard let index = Int32(step.string) else {
+    guard let index = step.bytes.withBytes(DocumentPart.arrayIndex) else {
       throw SQLError(
         .invalidTextRepresentation, "path element at position \(number) is not an integer: \"\(step.string)\"")
     }
-    if let position = container.position(wrapping: Int(index)) { return position..<position + 1 }
+    if let position = container.position(wrapping: index) { return position..<position + 1 }
     return index < 0 ? 0..<0 : end
   }
 }

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSSQLTypes
 
 /// The operators and functions on `json`, which is held as text.
@@ -141,7 +142,9 @@ extension JSONDocument {
     for step in path {
       guard !step.isNull, let parent = node else { return nil }
       node =
-        parent.elements.map { elements in Int32(step.string).flatMap { elements.element(wrapping: Int($0)) } }
+        parent.elements.map { elements in
+          step.bytes.withBytes(DocumentPart.arrayIndex).flatMap { elements.element(wrapping: $0) }
+        }
         ?? parent[key: step.bytes]
     }
     return node

@@ -26,9 +26,9 @@ package enum TextFormat {
         try text.withBytes { CanonicalText.dateTime($0, as: type) } ?? DateTimeParser.parse(text, as: type, context))
     case .interval:
       if let infinity = Interval(infinity: text) { return .interval(infinity) }
-      return .interval(
-        try IntervalParser.parse(
-          text, modifier: max(modifier, type.baseModifier), style: context.dateTimeStyle.intervals))
+      let fields = max(modifier, type.baseModifier)
+      let interval = try IntervalParser.parse(text, modifier: fields, style: context.dateTimeStyle.intervals)
+      return .interval(fields < 0 ? interval : try interval.fitted(to: fields))
     case .json:
       context.charge(work: text.count / 4)
       try JSONText.validate(text)

@@ -19,7 +19,7 @@ extension JSONBBuilder {
     guard let step = path.first else { return append(value) }
     try StackGuard.check()
     let key = if case .int(let number) = step { Array(String(number).utf8) } else { step.bytes }
-    let index = Int32(String(utf8: key)).map(Int.init)
+    let index = key.withBytes(DocumentPart.arrayIndex)
     let kind = old?.kind ?? (index == nil ? .object : .array)
     guard !kind.isScalar else {
       throw SQLError.invalidParameter("cannot replace existing key, because its value is a scalar")
