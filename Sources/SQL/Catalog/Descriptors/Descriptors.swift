@@ -172,7 +172,7 @@ package struct ViewDescriptor: Codable, Sendable {
       case attribute
     }
 
-    /// The offset of the name in the text, in bytes.
+    /// The offset of the name in the text, in bytes. For `(value).function`, that of the value plus 2^32 for each step after it.
     package var location: Int
     package var oid: OID
     /// A relation's columns as they were. Nil for a type, and for a literal that names an object.

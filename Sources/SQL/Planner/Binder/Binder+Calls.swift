@@ -65,10 +65,14 @@ extension Binder {
   }
 
   func bind(_ syntax: Syntax.Call, in scope: Scope) throws -> Expression {
-    let name = syntax.name.name
     if let construct = try jsonConstruct(writtenAs: syntax) { return try JSONBinder(self, in: scope).bind(construct) }
     guard syntax.arguments.count <= RoutineDescriptor.parametersMax else { throw SQLError.tooManyArguments }
-    let arguments = try syntax.arguments.map { try bind($0, in: scope) }
+    return try bind(syntax, arguments: syntax.arguments.map { try bind($0, in: scope) }, in: scope)
+  }
+
+  /// Binds a call whose arguments have been bound.
+  func bind(_ syntax: Syntax.Call, arguments: [Expression], in scope: Scope) throws -> Expression {
+    let name = syntax.name.name
     let routines = try routines(named: syntax.name)
     if arguments.count == 1, let cast = try requestedCast(syntax, of: arguments[0], among: routines) { return cast }
     if !routines.isEmpty || !syntax.isPositional, !syntax.isWithinGroup,

@@ -54,7 +54,8 @@ extension Binder {
       return literal(Expression(value, type: type), at: location)
     case .parameter(let number): return try variable(number: number) ?? parameter(number, at: location)
     case .column(let parts) where parts == ["system_user"]: return try systemUser(at: location, in: scope)
-    case .column(let parts): return try variable(parts) { try column(parts, at: location, in: scope) }
+    case .column(let parts):
+      return try variable(parts, at: location, in: scope) { try column(parts, at: location, in: scope) }
     case .star(let name) where try isRowVariable(name, in: scope): return try bound(Syntax.Expression(.column(name)))
     case .star(let qualifiers): return wholeRow(of: try scope.requireRange(named: qualifiers, at: location))
     case .defaultValue: throw SQLError(.syntaxError, "DEFAULT is not allowed in this context")
@@ -65,13 +66,21 @@ extension Binder {
         return try RowSubqueryBinder(self).comparison(
           symbol, of: bound(operands[0]), with: bind(subquery: query, in: scope))
       }
-      return try operation(symbol, operands.map(bound))
+      guard operands.count == 2, Comparison(rawValue: symbol) != nil else {
+        return try operation(symbol, operands.map(bound))
+      }
+      let (left, right) = try CollationBinder(self).comparands(operands[0], operands[1], in: scope)
+      return try operation(symbol, [left, right])
     case .arrayComparison(let symbol, let value, let array, let isAll):
       return try arrayComparison(symbol, bound(value), bound(array), isAll: isAll)
     case .inList(let value, let list, let isNegated):
       return try inList(bound(value), list, isNegated: isNegated, in: scope)
-    case .isDistinct(let left, let right): return try isDistinct(bound(left), bound(right))
-    case .nullIf(let left, let right): return try nullIf(bound(left), bound(right))
+    case .isDistinct(let left, let right):
+      let operands = try CollationBinder(self).comparands(left, right, in: scope)
+      return try isDistinct(operands.left, operands.right)
+    case .nullIf(let left, let right):
+      let operands = try CollationBinder(self).comparands(left, right, in: scope)
+      return try nullIf(operands.left, operands.right)
     case .and(let operands): return Expression(.and, try operands.map { try truth($0, "AND") }, type: .bool)
     case .or(let operands): return Expression(.or, try operands.map { try truth($0, "OR") }, type: .bool)
     case .not(let operand): return Expression(.not, [try truth(operand, "NOT")], type: .bool)
@@ -105,12 +114,7 @@ extension Binder {
       }
       let (type, modifier) = try resolve(name)
       return try cast(exposingLiterals(operand, castTo: type), to: type, modifier: modifier, in: scope)
-    case .collate(let operand, let name):
-      var value = try resolvingUnknown(bound(operand))
-      try Collation.check(appliesTo: value.type)
-      value.collation = try CollationBinder(self).collation(named: name, at: location)
-      usesCollations = true
-      return value
+    case .collate(let operand, let name): return try CollationBinder(self).collate(bound(operand), name, at: location)
     case .call(let call): return try mergeAction(call, in: scope) ?? bind(call, in: scope)
     case .json(let construct): return try JSONBinder(self, in: scope).bind(construct)
     case .groupingSet: throw SQLError(.syntaxError, "a grouping set is not allowed here")
@@ -122,14 +126,8 @@ extension Binder {
     case .field(let record, let name):
       guard let name else { throw SQLError.unsupported("row expansion via \"*\" in this place") }
       let value = try bound(record)
-      guard let columns = try aliasedFields(of: value, record, in: scope) else {
-        return try field(named: name, of: value)
-      }
-      guard let column = columns.first(where: { $0.name == name }) else {
-        try SystemColumnNames.reject(asField: name)
-        throw SQLError(.undefinedColumn, "could not identify column \"\(name)\" in record data type")
-      }
-      return column.value
+      return try FieldNotation(self, name, after: record, in: scope).select(
+        from: value, columns: aliasedFields(of: value, record, in: scope))
     case .exists, .scalarSubquery, .arraySubquery, .subqueryComparison: return try subquery(kind, in: scope)
     }
   }
@@ -176,11 +174,9 @@ extension Binder {
     }
     if parts.count > 1 {
       let row = wholeRow(of: try scope.requireRange(named: parts.dropLast(), at: location))
-      if let value = try call(name, onRow: row, at: location) { return value }
-    }
-    guard parts.count == 1 || PostgresBuiltins.resolve(name, [.record]).isEmpty else {
-      throw SQLError.unsupported(
-        "calling the function \(name) like a column", hint: "Write \(name)(\(parts[parts.count - 2])).")
+      if let value = try FieldNotation(self, name, at: location, in: scope).call(on: row, isTable: true) {
+        return value
+      }
     }
     throw SQLError(
       .undefinedColumn,
@@ -190,7 +186,9 @@ extension Binder {
   /// The keyword SYSTEM_USER is not reserved, so a column or a variable with this name takes precedence.
   private func systemUser(at location: Int, in scope: Scope) throws -> Expression {
     let name = "system_user"
-    do { return try variable([name]) { try column([name], at: location, in: scope) } } catch let error as SQLError
+    do {
+      return try variable([name], at: location, in: scope) { try column([name], at: location, in: scope) }
+    } catch let error as SQLError
       where error.state == .undefinedColumn || scope.level.clause == .defaultValue
     {
       return Expression(.keyword(name), [try call(name, [])], type: .text)
@@ -402,7 +400,7 @@ extension Binder {
     if let literals = try LiteralListBinder(self, count: syntax.count, in: scope)?.array(of: syntax, by: array) {
       return try arrayComparison(symbol, value, literals, isAll: isNegated)
     }
-    var rest = try syntax.map { try bind($0, in: scope) }
+    var rest = try syntax.map { try CollationBinder(self).bind($0, comparedWith: value, in: scope) }
     let fixed = rest.filter { !usesColumn($0) }
     var tests = [Expression]()
     if fixed.count > 1, let array = try array(of: fixed) {

@@ -88,17 +88,6 @@ extension Binder {
     return call
   }
 
-  /// Binds `row.name` as `name(row)`. Returns nil unless that means a user's function.
-  func call(_ name: String, onRow row: Expression, at location: Int) throws -> Expression? {
-    let syntax = Syntax.Call(name: Syntax.Name(name: name, location: location), arguments: [])
-    let candidates = try routines(named: syntax.name).filter { $0.kind == .function && !$0.returnsSet }
-    guard !candidates.isEmpty, let call = try RoutineBinder(self, syntax, arguments: [row]).function(among: candidates)
-    else { return nil }
-    if !isInDefinition { references[references.count - 1].use = .attribute }
-    volatileCalls.add(call, isInCondition: true)
-    return call
-  }
-
   /// Returns a plan of one row, which has the values of the procedure's input parameters.
   func bindProcedureCall(_ syntax: Syntax.Call) throws -> StatementPlan {
     let arguments = try syntax.arguments.map { try bind($0, in: Scope(), clause: .callArgument) }

@@ -25,7 +25,9 @@ extension Binder {
   }
 
   /// Binds a name as a variable or by calling `column`. Throws 42702 if it fits both, unless the routine prefers one.
-  func variable(_ parts: [String], or column: () throws -> Expression) throws -> Expression {
+  func variable(_ parts: [String], at location: Int, in scope: Scope, or column: () throws -> Expression) throws
+    -> Expression
+  {
     guard let resolver = visibleVariables else { return try column() }
     func existingColumn() throws -> Expression? {
       do { return try column() } catch let error as SQLError
@@ -46,7 +48,9 @@ extension Binder {
         .ambiguousColumn, "column reference \"\(parts.joined(separator: "."))\" is ambiguous",
         detail: "It could refer to either a PL/pgSQL variable or a table column.")
     }
-    return try parts[length...].reduce(parameter(for: variable)) { try field(named: $1, of: $0) }
+    guard length < parts.count, let last = parts.last else { return parameter(for: variable) }
+    let record = try parts[length...].dropLast().reduce(parameter(for: variable)) { try field(named: $1, of: $0) }
+    return try FieldNotation(self, last, at: location, in: scope).select(from: record)
   }
 
   /// Whether the routine has a variable with this name, even one that cannot be used yet.

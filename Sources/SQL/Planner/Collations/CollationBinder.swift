@@ -24,6 +24,40 @@ package struct CollationBinder {
     return collation
   }
 
+  /// Binds `operand COLLATE name`. An operand without a type becomes `text`.
+  func collate(_ operand: Expression, _ name: Syntax.Name, at location: Int) throws -> Expression {
+    var value = try binder.resolvingUnknown(operand)
+    try Collation.check(appliesTo: value.type)
+    value.collation = try collation(named: name, at: location)
+    binder.usesCollations = true
+    return value
+  }
+
+  /// Binds the operands of a comparison. See `bind(_:comparedWith:in:)`.
+  func comparands(_ left: Syntax.Expression, _ right: Syntax.Expression, in scope: Scope) throws -> (
+    left: Expression, right: Expression
+  ) {
+    guard left.collatedLiteral != nil else {
+      let first = try binder.bind(left, in: scope)
+      return (first, try bind(right, comparedWith: first, in: scope))
+    }
+    let second = try binder.bind(right, in: scope)
+    return (try bind(left, comparedWith: second, in: scope), second)
+  }
+
+  /// Gives a literal or a parameter with a COLLATE clause the type of the other operand, if that is `citext` or `character`. As `text`, it
+  /// would select the operator of `text`, which compares case and trailing spaces.
+  func bind(_ syntax: Syntax.Expression, comparedWith other: Expression, in scope: Scope) throws -> Expression {
+    guard let (literal, name) = syntax.collatedLiteral, case let type = other.type.base,
+      type == .citext || type == .bpchar, !binder.followsPreviousRelease
+    else { return try binder.bind(syntax, in: scope) }
+    let value = try binder.bind(literal, in: scope)
+    let typed = value.type == .unknown ? try binder.coerce(value, to: type) : nil
+    do { return try collate(typed ?? value, name, at: syntax.location) } catch let error as SQLError {
+      throw error.located(at: syntax.location)
+    }
+  }
+
   /// Nil stands for the collation of the database.
   private func definition(of collation: Collation?) throws -> CollationDefinition {
     guard let collation, collation != .default else { return CollationDefinition(binder.context.locale) }
@@ -160,6 +194,17 @@ package struct CollationBinder {
       case .aggregate, .window: function.body
       }
     return Function(function.name, function.parameters, function.result, function.traits, body)
+  }
+}
+
+extension Syntax.Expression {
+  /// Set for a string or a parameter with a COLLATE clause.
+  fileprivate var collatedLiteral: (literal: Syntax.Expression, collation: Syntax.Name)? {
+    guard case .collate(let operand, let name) = kind else { return nil }
+    switch operand.kind {
+    case .string, .parameter: return (operand, name)
+    default: return nil
+    }
   }
 }
 

@@ -62,7 +62,8 @@ struct ExpressionPrinter {
     case .conditional(.some, _, _): return simpleCase(try bound())
     case .field(let record, let name?):
       guard case .row = record.kind else { return nil }
-      return try field(named: name, ofConstructor: bind(record))
+      let row = try bind(record)
+      return row.recordFields.contains { $0.name == name } ? try field(named: name, ofConstructor: row) : nil
     case .grouping(let keys):
       return placeholder("GROUPING(\(try printer.list(keys.map(bind))))", .call, like: Expression(.null, type: .int4))
     case .exists(let query):
