@@ -69,6 +69,9 @@ package final class Execution {
 
   package var isParked: Bool { if case .parked = state { true } else { false } }
 
+  /// Lets a query return the rows of a batch that precede an error. The next call of `next` then throws it (`RowError`).
+  package func returnRowsBeforeErrors() { plan.context.defersErrors = true }
+
   /// Makes an unfinished execution compute its further rows within a scope. Its result is no longer collected.
   package func park(in scope: any ExecutionScope) {
     guard case .streaming = state else { preconditionFailure("only a streaming execution is parked") }

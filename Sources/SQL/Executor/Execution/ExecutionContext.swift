@@ -27,6 +27,8 @@ package final class ExecutionContext: WriteContext, SortContext {
   var callsStableRoutine = false
   /// Whether a stable call with the same arguments has the same result for all rows (`evaluate_stable_once`).
   var sharesStableResults = false
+  /// See `Execution.returnRowsBeforeErrors`.
+  var defersErrors = false
   /// See `StatementPlan.leafBinding`.
   var leafBinding: LeafBinding?
   /// The keys of the rows that the statement has changed, if it could reach them again.
@@ -105,6 +107,7 @@ package final class ExecutionContext: WriteContext, SortContext {
     parameters.reset()
     if isWriting { writeSet?.end() }
     isWriting = false
+    defersErrors = false
     group = nil
     largeValueWriter = nil
     if triggerQueue != nil { triggerQueue = nil }

@@ -38,6 +38,8 @@ struct CompiledExpression {
 
   var isUniform: Bool { uniformPosition != nil }
   var isComputed: Bool { node != nil }
+  /// Whether an `append` that throws has appended only the values of the first rows, if any.
+  var appendsInOrder: Bool { node is CallNode || node is CastNode || node is SubqueryNode }
 
   /// Returns the values for some rows, of which there must be at least one. The caller must call `discard` afterwards, also
   /// after an error.

@@ -16,6 +16,8 @@ final class ExpressionList {
   private let results: [Vector]
   private let isImmutable: Bool
   private let context: ExecutionContext
+  /// The vector of the expression that has thrown last.
+  private var failedResult: Vector?
 
   /// With `copiesColumns`, every vector is the list's own, as it must be if only some rows of the input are evaluated.
   convenience init(_ expressions: [Expression], copiesColumns: Bool = false, _ compiler: ExpressionCompiler) throws {
@@ -93,14 +95,56 @@ final class ExpressionList {
   /// Replaces the values with those for some rows. Unless these are all rows, the list must copy its columns.
   func evaluate(_ rows: Rows) throws { try evaluate(rows, isRowByRow: context.runsRowByRow) }
 
-  /// Like `evaluate`, but the new values follow the present ones. No expression may read the result of another.
-  func evaluateFurther(_ rows: Rows) throws {
+  /// Like `evaluate`, for consecutive rows and a list that was compiled from `projections`. If an error may be deferred, this returns it
+  /// and keeps the values of the rows before it.
+  @inline(__always) func evaluateUntilError(_ rows: Rows, of projections: [Projection]) throws -> RowError? {
+    do { try evaluate(rows) } catch { return try completeRows(before: error, among: rows, of: projections) }
+    return nil
+  }
+
+  /// The expressions before the one that has failed have all their values. Each of the others is evaluated for the rows that remain.
+  @inline(never) private func completeRows(before error: any Error, among all: Rows, of projections: [Projection])
+    throws -> RowError
+  {
+    guard context.mayDefer(error), isImmutable || !context.runsRowByRow, let rows = all.range, rows.upperBound > 1,
+      let failed = results.firstIndex(where: { $0 === failedResult })
+    else { throw error }
+    let sources: [Expression] = zip(projections, inputPositions).compactMap { $1 == nil ? $0.value : nil }
+    var stop = RowError(row: rows.upperBound, error: error)
+    func appends(_ part: Range<Int>, at position: Int) throws -> Bool {
+      let (expression, result) = computed[position]
+      do { try context.evaluating { try expression.append(Rows(part), to: result) } } catch {
+        guard context.mayDefer(error) else { throw error }
+        stop.error = error
+        return false
+      }
+      return true
+    }
+    for position in failed..<computed.count {
+      let remaining = rows.lowerBound..<stop.row
+      if position > failed, try appends(remaining, at: position) { continue }
+      let (expression, result) = computed[position]
+      if sources[position].isRepeatable {
+        result.removeAll()
+        let row = try remaining.first { try !appends($0..<$0 + 1, at: position) }
+        stop.row = row ?? remaining.upperBound
+      } else {
+        stop.row = rows.lowerBound + (expression.appendsInOrder ? result.count : 0)
+      }
+    }
+    for result in results { result.keep(Rows(count: stop.row - rows.lowerBound)) }
+    return stop
+  }
+
+  /// Like `evaluateUntilError`, but the new values follow the present ones. No expression may read the result of another.
+  func evaluateFurther(_ rows: Rows, of projections: [Projection]) throws -> RowError? {
     // A kernel needs an empty vector.
     let earlier = [Vector](width: results.count)
     for (aside, result) in zip(earlier, results) { aside.swapContents(with: result) }
-    try evaluate(rows)
+    let stop = try evaluateUntilError(rows, of: projections)
     earlier.takeAll(from: results)
     for (all, result) in zip(earlier, results) { all.swapContents(with: result) }
+    return stop
   }
 
   /// Like `evaluate`. After an error, the shortest vector has the rows before the one that has failed.
@@ -127,7 +171,12 @@ final class ExpressionList {
   }
 
   private func append(_ rows: Rows) throws {
-    for (expression, result) in computed { try expression.append(rows, to: result) }
+    for (expression, result) in computed {
+      do { try expression.append(rows, to: result) } catch {
+        failedResult = result
+        throw error
+      }
+    }
   }
 
   /// Releases the values.
@@ -136,11 +185,13 @@ final class ExpressionList {
 
 /// Conditions that must all hold. Each is evaluated only for the rows that satisfy the earlier ones.
 final class Conjunction {
+  private let sources: [Expression]
   private let conditions: [CompiledExpression]
   private let matches = Selection()
   private let context: ExecutionContext
 
   init(_ conditions: [Expression], _ compiler: ExpressionCompiler) throws {
+    sources = conditions
     self.conditions = try conditions.map(compiler.compile)
     context = compiler.context
   }
@@ -179,6 +230,22 @@ final class Conjunction {
     let rows = try select(Rows(count: count))
     if rows.count < count { input.keep(rows) }
     return rows.count
+  }
+
+  /// Continues after `filter` has thrown. Keeps the matching rows before the one that has failed, and returns their number as the
+  /// position of the error. Throws the error if it cannot be deferred.
+  @inline(never) func filter(_ input: VectorSet, count: Int, before error: any Error) throws -> RowError {
+    guard count > 1, context.mayDefer(error), sources.allSatisfy({ $0.isRepeatable }) else { throw error }
+    let kept = Selection()
+    var first = error
+    do {
+      for row in 0..<count where try select(Rows(only: row)).count > 0 { kept.append(row) }
+    } catch {
+      guard context.mayDefer(error) else { throw error }
+      first = error
+    }
+    withExtendedLifetime(kept) { input.keep(kept.rows) }
+    return RowError(row: kept.count, error: first)
   }
 
   func reset() { matches.reset() }

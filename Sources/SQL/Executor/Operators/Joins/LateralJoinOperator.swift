@@ -36,6 +36,8 @@ final class LateralJoinOperator: UnaryOperator {
   /// The left row of each row of the output, and the memory of the right rows there.
   private let leftRows = Selection()
   private var outputBytes = 0
+  /// See `RowError`.
+  private var deferredError: (any Error)?
 
   /// No further rows are added to an output of this size.
   private static let outputBytesMax = 256 << 10
@@ -62,6 +64,7 @@ final class LateralJoinOperator: UnaryOperator {
   }
 
   override func produce(wanted: Int) throws -> Int? {
+    if let deferredError { throw deferredError }
     if remaining.isEmpty {
       endBatch()
       guard let count = try batches.next(of: input, wanted: batches.mayReadAhead ? wanted : 1) else { return nil }
@@ -71,7 +74,11 @@ final class LateralJoinOperator: UnaryOperator {
     leftRows.removeAll()
     outputBytes = 0
     while let row = remaining.first, leftRows.count < wanted, outputBytes < Self.outputBytesMax {
-      try continueRun(for: row, wanted: wanted - leftRows.count)
+      do { try continueRun(for: row, wanted: wanted - leftRows.count) } catch {
+        guard leftRows.count > 0, context.mayDefer(error) else { throw error }
+        deferredError = error
+        break
+      }
     }
     returnedLeft.gather(leftRows)
     return leftRows.count
@@ -137,5 +144,6 @@ final class LateralJoinOperator: UnaryOperator {
     leftRows.reset()
     remaining = 0..<0
     run = .closed
+    deferredError = nil
   }
 }

@@ -19,6 +19,7 @@ final class BoundedEvaluation {
   private static let trialRows = 4
 
   private let values: ExpressionList
+  private let projections: [Projection]
   private let context: ExecutionContext
   /// A first batch up to this size is evaluated whole.
   private let untriedRowsMax: Int
@@ -27,10 +28,13 @@ final class BoundedEvaluation {
   /// Created when rows are first deferred. `deferredRows` are those that have yet to be returned.
   private var deferred: VectorSet?
   private var deferredRows = 0..<0
+  /// The error that follows the rows which have been returned.
+  private(set) var deferredError: (any Error)?
 
   /// `values` was compiled from `projections`.
   init(_ values: ExpressionList, of projections: [Projection], _ context: ExecutionContext) {
     self.values = values
+    self.projections = projections
     self.context = context
     let mayBeLarge = projections.contains { $0.value.column == nil && $0.value.type.hasLargeValues }
     // A subquery looks up the rows for a whole batch together, so a trial can cost it another round trip.
@@ -57,17 +61,25 @@ final class BoundedEvaluation {
       let evaluated = Self.trialRows
       var first = Rows(count: evaluated)
       first.following = count - evaluated
-      try values.evaluate(first)
+      if let stop = try values.evaluateUntilError(first, of: projections) { return end(input, at: stop) }
       // The count omits the first results of a subquery, which that subquery keeps and pays for.
       estimate(rows: evaluated, bytes: max(context.largeValueBytes &- bytesBefore, values.computedBytes))
       kept = max(evaluated, min(count, rowsMax))
-      if kept > evaluated { try values.evaluateFurther(Rows(evaluated..<kept)) }
-    } else {
-      try values.evaluate(count: kept)
+      if kept > evaluated, let stop = try values.evaluateFurther(Rows(evaluated..<kept), of: projections) {
+        return end(input, at: stop)
+      }
+    } else if let stop = try values.evaluateUntilError(Rows(count: kept), of: projections) {
+      return end(input, at: stop)
     }
     estimate(rows: kept, bytes: context.largeValueBytes &- bytesBefore)
     if kept < count { deferRows(kept..<count, of: input) }
     return kept
+  }
+
+  private func end(_ input: VectorSet, at stop: RowError) -> Int {
+    deferredError = stop.error
+    input.keep(Rows(count: stop.row))
+    return stop.row
   }
 
   /// After large values, the batches grow only gradually, because a few small values do not show that no large ones follow.
@@ -93,6 +105,7 @@ final class BoundedEvaluation {
     values.reset()
     deferred?.vectors.reset()
     deferredRows = 0..<0
+    deferredError = nil
     hasEstimate = false
     rowsMax = .max
   }

@@ -16,6 +16,7 @@ final class ProjectOperator: UnaryOperator {
   override func expect(_ limit: RowSorter.Limit) { input.expect(limit) }
 
   override func produce(wanted: Int) throws -> Int? {
+    if let error = evaluation.deferredError { throw error }
     let count = try readInput(wanted: wanted)
     guard let count, count > 0 else { return count }
     TrapSite.operator.reach()
