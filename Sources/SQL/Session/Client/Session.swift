@@ -458,7 +458,10 @@ package final class Session {
       try tracker.track(statement, isResumed: !portal.isReady) { start in
         try blocks.checkUsable(for: statement)
         let endings = blocks.endings
-        defer { if blocks.endings != endings { portals.removeAll(except: portal) } }
+        defer {
+          if blocks.endings != endings { portals.removeAll(except: portal) }
+          blocks.hasEarlierStatement = blocks.endings == endings || state.currentTransaction != nil
+        }
         return try working(on: statement, resuming: portal) {
           try run(portal, statement, at: start, rowsMax: rowsMax, announcesColumns: announcesColumns, commits: commits)
         }

@@ -119,7 +119,10 @@ final class StatementDispatcher {
     }
     if case .transaction(let control) = syntax { return StatementResult(tag: try blocks.run(control)) }
     if !syntax.isBounded { session.leaveLane() }
-    return try run(syntax, of: statement, parameters, rowsWanted: rowsWanted)
+    blocks.commitsAtOnce = false
+    let result = try run(syntax, of: statement, parameters, rowsWanted: rowsWanted)
+    if exchange(&blocks.commitsAtOnce, with: false) { try blocks.commit() }
+    return result
   }
 
   /// Its large frame is kept off the path of queries.
@@ -247,7 +250,7 @@ final class StatementDispatcher {
       guard let subscriptions = session.node.engine.subscriptions else { throw SQLError.unsupported("a subscription") }
       try withCatalog { try session.transaction.confirmCatalog() }
       let text = statement.auditedText(hidesConstants: false)
-      try subscriptions.run(command, text: text, isAlone: blocks.isAlone, session)
+      try subscriptions.run(command, text: text, requireNoBlock: blocks.requireNoBlock, session)
       return StatementResult(tag: command.tag)
     case .notification(let command):
       try withCatalog { try session.notifications.run(command, in: session.transaction) }
@@ -337,6 +340,7 @@ final class StatementDispatcher {
       let execution = try statement.start(plan, parameters: parameters, session)
       if let query { execution.collector = query }
       started = execution
+      execution.returnRowsBeforeErrors()
       if columns == nil {
         session.statement.counters.rows = execution.count
         tag.count = execution.count

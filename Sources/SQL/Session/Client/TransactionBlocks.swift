@@ -12,6 +12,10 @@ final class TransactionBlocks {
   private(set) var status = BlockStatus.idle
   /// Whether the current statement is one of several in a simple query, or belongs to a routine.
   var isInMultipleStatements = false
+  /// Whether a statement has run in the current transaction. Outside a block, that makes the next one part of a pipeline.
+  var hasEarlierStatement = false
+  /// Set by `requireNoBlock`. The statement then commits without waiting for Sync.
+  var commitsAtOnce = false
   /// The number of transactions that have ended.
   private(set) var endings = 0
 
@@ -19,7 +23,7 @@ final class TransactionBlocks {
 
   init(_ session: SessionState) { self.session = session }
 
-  /// Whether the current statement is the whole transaction so far.
+  /// Whether the current statement is outside every explicit or implicit block. As in PostgreSQL, a pipeline is not a block.
   var isAlone: Bool { status == .idle && !isInMultipleStatements }
   /// In microseconds since 1970. Nil between transactions.
   var transactionStart: Int64? { session.currentTransaction.map { $0.startTime + Microseconds.unixEpoch } }
@@ -34,8 +38,14 @@ final class TransactionBlocks {
       .inFailedTransaction, "current transaction is aborted, commands ignored until end of transaction block")
   }
 
+  /// Makes the current statement a transaction of its own. Throws 25001 if the transaction has other statements.
   func requireNoBlock(_ command: String) throws {
     guard isAlone else { throw SQLError(.activeTransaction, "\(command) cannot run inside a transaction block") }
+    guard !hasEarlierStatement else {
+      throw SQLError(
+        .activeTransaction, "\(command) cannot be executed within a pipeline", hint: "Send Sync before this statement.")
+    }
+    commitsAtOnce = true
   }
 
   /// Throws 25P01 if the transaction would end with the statement.
@@ -54,6 +64,7 @@ final class TransactionBlocks {
       throw error
     }
     status = .idle
+    hasEarlierStatement = false
     endings += 1
   }
 
@@ -76,6 +87,7 @@ final class TransactionBlocks {
     // The timer also runs between the attempts of a statement, when there is no transaction.
     session.timer.stopTransaction()
     status = .idle
+    hasEarlierStatement = false
     endings += 1
   }
 

@@ -8,8 +8,11 @@ import FSTables
 
 /// Runs the statements about subscriptions. They connect to other servers, which the modules of a session cannot do.
 package protocol SubscriptionCommands: Sendable {
-  /// `text` has no connection string. `isAlone` says that the statement is a whole transaction, which the call may commit.
-  func run(_ command: Syntax.SubscriptionCommand, text: String, isAlone: Bool, _ session: SessionState) throws
+  /// `text` has no connection string. `requireNoBlock` takes the name of a command, and throws 25001 unless the statement is a whole
+  /// transaction, which the call may then commit.
+  func run(
+    _ command: Syntax.SubscriptionCommand, text: String, requireNoBlock: @escaping (String) throws -> Void,
+    _ session: SessionState) throws
 }
 
 /// The stored table with the subscriptions of all databases. It exists once a subscription has been created.

@@ -10,7 +10,7 @@ import FSTables
 /// Runs one CREATE, ALTER or DROP SUBSCRIPTION. It only changes the stored records and the source's slot; the launchers follow.
 final class SubscriptionEditor {
   private let command: Syntax.SubscriptionCommand
-  private let isAlone: Bool
+  private let requireNoBlock: (String) throws -> Void
   private let service: SubscriptionService
   private let session: SessionState
   /// Set once the statement has created a slot.
@@ -24,9 +24,12 @@ final class SubscriptionEditor {
   /// Far from the OIDs of other objects, because clients join `pg_description` by the OID alone.
   private static let firstOID: OID = 1_900_000_000
 
-  init(_ command: Syntax.SubscriptionCommand, isAlone: Bool, _ service: SubscriptionService, _ session: SessionState) {
+  init(
+    _ command: Syntax.SubscriptionCommand, requireNoBlock: @escaping (String) throws -> Void,
+    _ service: SubscriptionService, _ session: SessionState
+  ) {
     self.command = command
-    self.isAlone = isAlone
+    self.requireNoBlock = requireNoBlock
     self.service = service
     self.session = session
   }
@@ -49,10 +52,6 @@ final class SubscriptionEditor {
       if SQLError(error).state != .statementCompletionUnknown { _ = try? slotCreator?.dropSlot() }
       throw error is PGError ? SQLError(ofSubscription: error) : error
     }
-  }
-
-  private func requireNoBlock(_ subject: String) throws {
-    guard isAlone else { throw SQLError(.activeTransaction, "\(subject) cannot run inside a transaction block") }
   }
 
   private var missing: SQLError { SQLError(.undefinedObject, "subscription \"\(command.name)\" does not exist") }

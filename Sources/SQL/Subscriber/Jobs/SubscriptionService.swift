@@ -39,7 +39,10 @@ package final class SubscriptionService: SubscriptionCommands {
   package var summaries: [SubscriptionSummary] { latest.withLock { $0 } }
   package var passwordProblems: [PasswordProblem] { latestPasswordProblems.withLock { $0 } }
 
-  package func run(_ command: Syntax.SubscriptionCommand, text: String, isAlone: Bool, _ session: SessionState) throws {
-    try SubscriptionEditor(command, isAlone: isAlone, self, session).run(text: text)
+  package func run(
+    _ command: Syntax.SubscriptionCommand, text: String, requireNoBlock: @escaping (String) throws -> Void,
+    _ session: SessionState
+  ) throws {
+    try SubscriptionEditor(command, requireNoBlock: requireNoBlock, self, session).run(text: text)
   }
 }
