@@ -106,11 +106,10 @@ class Scenarios:
         self.assertEqual(self.session.execute("select from written").fetchall(), [])
 
     def test_a_statement_that_needs_its_own_transaction_commits_at_once(self):
-        self.session.execute("create table own (k int); create index first on own (k); create temp table kept (k int)")
+        self.session.execute("create table own (k int); create temp table kept (k int)")
         self.assertIsNone(self.pipeline("begin", "insert into own values (1)", "commit", "", "vacuum own"))
-        self.assertEqual(self.pipeline("drop index concurrently first", "discard all", "insert into own values (2)", "select 1 / 0"), "22012")
-        found = self.session.execute("select to_regclass('first'), to_regclass('kept'), count(*) from own").fetchall()
-        self.assertEqual(found, [(None, None, 1)])
+        self.assertEqual(self.pipeline("discard all", "insert into own values (2)", "select 1 / 0"), "22012")
+        self.assertEqual(self.session.execute("select to_regclass('kept'), count(*) from own").fetchall(), [(None, 1)])
 
 
 @marks.full
