@@ -95,7 +95,7 @@ package struct CatalogSnapshot {
   /// Returns whether a stored table appears as an implicit table.
   package func isImplicit(_ storage: Table) -> Bool {
     let name = storage.name
-    return !StorageName.isStored(name) && !Name(name).isReserved && !hidden.contains(name)
+    return !StorageName.isStored(name) && !Name(name).isReserved && !hidden.contains(exactly: name)
       && stored.relation(named: name, in: SchemaDescriptor.standard.oid) == nil && stored.table(storedIn: name) == nil
       && !awaitsDescriptor(name)
   }
@@ -153,7 +153,7 @@ package struct CatalogSnapshot {
   /// Returns the tables of any schema that have a constraint with this name.
   package func tables(withConstraintNamed name: String) -> [TableDescriptor] {
     let candidates = stored.index.members(of: .named(name)).compactMap(\.table) + implicitCandidates(for: name)
-    return candidates.filter { $0.constraintNames.contains(name) }
+    return candidates.filter { $0.constraintNames.contains(exactly: name) }
   }
 
   /// Returns the implicit tables that may have this name, or a primary key with it.
@@ -202,7 +202,7 @@ package struct CatalogSnapshot {
 
   package func enumeration(named name: String, in schema: OID) -> EnumType? {
     stored.index.candidates(for: ObjectName(name, in: schema)).lazy.compactMap(\.enumeration).first {
-      $0.descriptor.schema == schema && $0.descriptor.name == name
+      $0.descriptor.schema == schema && $0.descriptor.name === name
     }
   }
 

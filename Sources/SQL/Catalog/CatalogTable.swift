@@ -47,6 +47,18 @@ package enum CatalogKey: Hashable, Sendable {
   /// Says where the rows went that had the primary key with this hash (`KeyChangeLog`).
   case changedKey(hash: String)
 
+  /// Names are compared by their bytes. The frequent kinds are compared without building their text.
+  package static func == (a: Self, b: Self) -> Bool {
+    switch (a, b) {
+    case (.version, .version): true
+    case (.object(let x), .object(let y)), (.statistics(let x), .statistics(let y)), (.claim(let x), .claim(let y)):
+      x == y
+    case (.name(let x, let first), .name(let y, let second)): x == y && first === second
+    case (.version, _), (_, .version), (.object, _), (_, .object), (.name, _), (_, .name): false
+    default: a.text === b.text
+    }
+  }
+
   /// The counter of `txid_current`, which has no claim.
   package static var transactionCounter: CatalogKey { .counter(0) }
 

@@ -58,7 +58,7 @@ extension CatalogSnapshot {
         if table != nil { result.references[position].oid = oid + old.oid.implicitPart }
         continue
       }
-      if table?.description.columns.elementsEqual(columns, by: { $0.id == $1.id && $0.name == $1.name }) != true {
+      if table?.description.columns.elementsEqual(columns, by: { $0.id == $1.id && $0.name === $1.name }) != true {
         oid = Self.missingOID
       }
       result.references[position].oid = oid

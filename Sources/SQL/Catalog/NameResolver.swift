@@ -57,7 +57,7 @@ package struct NameResolver {
   }
 
   private func checkDatabase(of name: Syntax.Name) throws {
-    guard name.catalog ?? database == database else {
+    guard name.catalog ?? database === database else {
       throw SQLError.unsupported("a cross-database reference", at: name.location)
     }
   }

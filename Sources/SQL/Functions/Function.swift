@@ -105,7 +105,7 @@ import FSVectors
     guard a !== b, a.definition != nil || a.collator != nil || a.traits.contains(.takesArray) else {
       return a === b || a.construct != nil && a.construct == b.construct
     }
-    return a.name == b.name && a.traits == b.traits && a.collator?.identity == b.collator?.identity
+    return a.name === b.name && a.traits == b.traits && a.collator?.identity == b.collator?.identity
   }
 
   /// Returns this function with a check before each call. An aggregate or a window function is returned unchanged.

@@ -24,7 +24,7 @@ package struct SessionDefaults: Codable, Sendable {
 
   /// Nil removes the assignment.
   package mutating func set(_ name: String, to value: String?) {
-    let position = assignments.firstIndex { $0.name.asciiLowercased == name.asciiLowercased }
+    let position = assignments.firstIndex { $0.name.asciiLowercased === name.asciiLowercased }
     if let position { assignments.remove(at: position) }
     if let value { assignments.insert(Assignment(name: name, value: value), at: position ?? assignments.count) }
   }

@@ -10,13 +10,13 @@ extension CatalogSnapshot {
     guard kind != .extension else { return installedExtension(named: name) }
     if schema == SchemaDescriptor.system.oid, let builtIn = BuiltInAddOns.find(kind, named: name) { return builtIn }
     let candidates = stored.index.candidates(for: AddOnDescriptor.objectName(name, kind, in: schema))
-    return candidates.compactMap { $0.addOn }.first { $0.kind == kind && $0.schema == schema && $0.uniqueName == name }
+    return candidates.compactMap { $0.addOn }.first { $0.kind == kind && $0.schema == schema && $0.uniqueName === name }
   }
 
   package func installedExtension(named name: String) -> AddOnDescriptor? {
     if let builtIn = BuiltInExtension(rawValue: name).flatMap({ addOn($0.oid) }) { return builtIn }
     let candidates = stored.index.candidates(for: AddOnDescriptor.objectName(name, .extension, in: 0))
-    return candidates.compactMap { $0.addOn }.first { $0.kind == .extension && $0.name == name }
+    return candidates.compactMap { $0.addOn }.first { $0.kind == .extension && $0.name === name }
   }
 
   package func addOns(in schema: OID) -> [AddOnDescriptor] {

@@ -84,7 +84,7 @@ extension ViewDescriptor.Reference {
     guard case .system(let table) = relation else { return self }
     var reference = self
     reference.columns = columns?.map { column in
-      Column(id: table.columns.firstIndex { $0.name == column.name }.map { UInt16($0 + 1) } ?? 0, name: column.name)
+      Column(id: table.columns.firstIndex { $0.name === column.name }.map { UInt16($0 + 1) } ?? 0, name: column.name)
     }
     return reference
   }

@@ -13,7 +13,7 @@ extension TableDescriptor {
     let readsAlike = columns.elementsEqual(plain.columns) { Name($0.name) == Name($1.name) && $0.type == $1.type }
     guard readsAlike, Name(name) == Name(storage), schema == plain.schema, !rowSecurity.isEnabled else { return .all }
     let writesAlike = columns.elementsEqual(plain.columns) { own, stored in
-      own.isNotNull == stored.isNotNull && own.defaultValue?.text == stored.defaultValue?.text
+      own.isNotNull == stored.isNotNull && own.defaultValue?.text === stored.defaultValue?.text
         && own.modifier == stored.modifier && !own.type.hasDomains && own.identity == nil && own.generation == nil
     }
     let hasConstraints = !checks.isEmpty || !foreignKeys.isEmpty || !referencedBy.isEmpty || partitionOf != nil

@@ -304,7 +304,7 @@ package struct TableDescriptor: Codable, Sendable {
 
   /// Throws 42703 if there is no such column.
   package func position(of name: Syntax.Name) throws -> Int {
-    guard let position = columns.firstIndex(where: { $0.name == name.name }) else {
+    guard let position = columns.firstIndex(where: { $0.name === name.name }) else {
       throw SQLError(
         .undefinedColumn, "column \"\(name.name)\" of relation \"\(self.name)\" does not exist", at: name.location)
     }

@@ -14,7 +14,7 @@ extension TableDescriptor {
   /// Returns the id that this table has for the expiry column of `source`, which is the table itself or one above it.
   func column(matchingExpiryColumnOf source: TableDescriptor) -> UInt16? {
     guard let name = source.expiryColumn.map({ source.column($0).name }) else { return nil }
-    return columns.first { $0.name == name }?.id
+    return columns.first { $0.name === name }?.id
   }
 
   /// The items of `pg_class.reloptions`. An interval that has lost its column is left out, because no statement could set it.

@@ -36,7 +36,7 @@ package struct ReferencedPartitions {
 
   private func positions(of map: PartitionMap, of table: TableDescriptor) throws -> [Int] {
     try map.key.columns.map { (column: PartitionKey.Column) -> Int in
-      guard column.id != 0, let position = names.firstIndex(of: table.column(column.id).name) else {
+      guard column.id != 0, let position = names.firstIndex(exactly: table.column(column.id).name) else {
         throw SQLError.invalidCatalog
       }
       return position

@@ -1,5 +1,6 @@
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// The columns by which a consumer of a publication finds an updated or deleted row.
 package struct ReplicaIdentity {
@@ -53,12 +54,12 @@ package final class UnpublishableChanges: Sendable {
   private static func obstacle(of table: TableDescriptor, on route: Publication.Route) -> (SQLState, String)? {
     let identity = ReplicaIdentity(of: table)
     // A partition and its ancestors agree only on the names of columns.
-    let key = Set<String>(identity.columns.map { table.column($0).name })
+    let key = Set<Name>(identity.columns.map { Name(table.column($0).name) })
     func names(_ ids: [UInt16]) -> [String] { ids.map { route.table.column($0).name } }
-    if let filter = route.membership?.filter, !key.isSuperset(of: names(filter.columns)) {
+    if let filter = route.membership?.filter, !key.isSuperset(of: names(filter.columns).map(Name.init)) {
       return (.invalidColumnReference, "The row filter uses a column outside the replica identity.")
     }
-    if let list = route.membership?.columns, identity.kind == .full || !key.isSubset(of: names(list)) {
+    if let list = route.membership?.columns, identity.kind == .full || !key.isSubset(of: names(list).map(Name.init)) {
       return (.invalidColumnReference, "The column list does not cover the replica identity.")
     }
     guard identity.kind != .full else { return nil }

@@ -20,13 +20,13 @@ package struct CopiedStorage: Codable, Sendable {
 
 extension TableDescriptor {
   /// Set while the table has the storage that an online rewrite has given it.
-  package var copiedStorage: CopiedStorage? { lastCopy.flatMap { $0.name == storage ? $0 : nil } }
+  package var copiedStorage: CopiedStorage? { lastCopy.flatMap { $0.name === storage ? $0 : nil } }
 
   /// The id of the stored table with the rows. Nil for named storage.
   package var storageID: OID? { StorageName.parse(storage)?.id }
 
   /// Whether both tables have columns with the same names and types, in the same order.
   package func hasSameColumns(as other: TableDescriptor) -> Bool {
-    columns.elementsEqual(other.columns) { $0.name == $1.name && $0.type == $1.type }
+    columns.elementsEqual(other.columns) { $0.name === $1.name && $0.type == $1.type }
   }
 }

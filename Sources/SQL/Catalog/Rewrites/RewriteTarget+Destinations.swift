@@ -1,4 +1,5 @@
 import FSSQLTypes
+import FSSchema
 
 extension RewriteTarget {
   /// Returns the table of each destination as the writers of `source` see it. It has the source's identity, so that errors name the
@@ -33,7 +34,7 @@ extension RewriteTarget {
     let columns: [String] = index.usedColumns.map { partition.column($0).name }
     let similar = source.allIndexes.first { own in
       own.isUnique == index.isUnique && own.isExclusion == index.isExclusion
-        && own.usedColumns.map { source.column($0).name } == columns
+        && own.usedColumns.map { source.column($0).name } === columns
     }
     guard let original = related ?? similar else { return index }
     var named = index
@@ -66,7 +67,7 @@ extension RewriteTarget {
     for destination in destinations {
       let table = destination.table
       guard table.rewrite == nil, table.typedStorage == nil, !table.isPartitioned, table.isConsistent,
-        table.columns.map({ $0.id }) == ids, table.columns.map({ $0.name }) == names,
+        table.columns.map({ $0.id }) == ids, table.columns.map({ $0.name }) === names,
         table.primaryKey?.columns.map({ $0.id }) == keyIDs, (destination.bound == nil) == (key == nil)
       else { return false }
     }
@@ -77,6 +78,7 @@ extension RewriteTarget {
     }
     // A row without a primary key keeps its id, so its source must have one.
     guard first.primaryKey != nil || source.primaryKey == nil else { return false }
-    return Set(names) == Set(source.columns.map { $0.name }) && conversions.allSatisfy { names.contains($0.column) }
+    return Set(names.map(Name.init)) == Set(source.columns.map { Name($0.name) })
+      && conversions.allSatisfy { names.contains(exactly: $0.column) }
   }
 }

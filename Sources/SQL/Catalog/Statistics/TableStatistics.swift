@@ -20,7 +20,7 @@ package struct TableStatistics: Codable, Sendable {
   package static func id(ofExpressionAt position: Int) -> UInt16 { .max - UInt16(position) }
 
   package func id(ofExpression text: String) -> UInt16? {
-    expressions?.firstIndex(of: text).map { Self.id(ofExpressionAt: $0) }
+    expressions?.firstIndex(exactly: text).map { Self.id(ofExpressionAt: $0) }
   }
 
   package func column(_ id: UInt16) -> ColumnStatistics? {

@@ -46,18 +46,18 @@ extension CatalogSnapshot {
   /// Returns an enum type, a composite type or a domain.
   package func declaredType(named name: String, in schema: OID) -> UserType? {
     stored.index.candidates(for: ObjectName(name, in: schema)).lazy.compactMap(\.type).first {
-      $0.schema == schema && $0.name == name
+      $0.schema == schema && $0.name === name
     }
   }
 
   /// Returns the declared types with this name in any schema.
   package func types(named name: String) -> [UserType] {
-    stored.index.members(of: .named(name)).compactMap(\.type).filter { $0.name == name }
+    stored.index.members(of: .named(name)).compactMap(\.type).filter { $0.name === name }
   }
 
   package func types(withConstraintNamed name: String) -> [TypeDescriptor] {
     stored.index.members(of: .named(name)).compactMap(\.typeDescriptor).filter {
-      $0.checks.contains { $0.name == name }
+      $0.checks.contains { $0.name === name }
     }
   }
 

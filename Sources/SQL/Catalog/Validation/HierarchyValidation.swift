@@ -1,4 +1,5 @@
 import FSSQLTypes
+import FSSchema
 
 /// The rules for partitions and for inheritance. A child compares itself with its parents, so no rule visits all partitions.
 struct HierarchyValidation {
@@ -56,8 +57,8 @@ struct HierarchyValidation {
     }
     check(link, fits: key)
     checkInheritedParts(of: parent)
-    let names = Set(parent.columns.map { $0.name })
-    for column in table.columns where !names.contains(column.name) {
+    let names = Set(parent.columns.map { Name($0.name) })
+    for column in table.columns where !names.contains(Name(column.name)) {
       report.add(.ownColumn, [OID(column.id)], "\(report.describe(parent.oid)) lacks its column \"\(column.name)\"")
     }
     checkOriginals(in: parent)
@@ -116,7 +117,7 @@ struct HierarchyValidation {
         "it has \(count) copies of \(original.description) of \(report.describe(parent.oid))")
     }
     func areSame(_ ids: [UInt16], _ originals: [UInt16]) -> Bool {
-      ids.elementsEqual(originals) { $0 == 0 || $1 == 0 ? $0 == $1 : table.column($0).name == parent.column($1).name }
+      ids.elementsEqual(originals) { $0 == 0 || $1 == 0 ? $0 == $1 : table.column($0).name === parent.column($1).name }
     }
     var different: [OID] = []
     for copy in table.allIndexes {
@@ -167,9 +168,9 @@ struct HierarchyValidation {
 
   /// An inheritor can drop NOT NULL and can generate a column of its own accord, but a partition cannot.
   private func checkInheritedParts(of parent: TableDescriptor) {
-    let columns = Dictionary(table.columns.map { ($0.name, $0) }) { first, _ in first }
+    let columns = Dictionary(table.columns.map { (Name($0.name), $0) }) { first, _ in first }
     for column in parent.columns {
-      let fits = columns[column.name].map { (own: ColumnDescriptor) -> Bool in
+      let fits = columns[Name(column.name)].map { (own: ColumnDescriptor) -> Bool in
         guard parent.isPartitioned else { return own.hasType(of: column) }
         return own.hasType(of: column) && (own.isNotNull || !column.isNotNull)
           && (own.generation == nil) == (column.generation == nil)

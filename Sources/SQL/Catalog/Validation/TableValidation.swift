@@ -62,7 +62,7 @@ struct TableValidation {
   private func checkRowType() {
     guard let oid = table.ofType, let object = catalog.index[oid] else { return }
     let type = object.typeDescriptor
-    let matches = table.columns.elementsEqual(type?.columns ?? []) { $0.name == $1.name && $0.hasType(of: $1) }
+    let matches = table.columns.elementsEqual(type?.columns ?? []) { $0.name === $1.name && $0.hasType(of: $1) }
     if type?.kind != .composite || !matches {
       report.add(.typedTable, [oid], "its columns differ from the attributes of \(report.describe(oid))")
     }

@@ -52,7 +52,7 @@ package struct DefinitionAdoption {
   package var removesNothing: Bool {
     changes.allSatisfy { old, new in
       old.columns.allSatisfy { column in new.columns.contains { $0.id == column.id } }
-        && old.indexes.allSatisfy { index in new.indexes.contains { $0.storage == index.storage } }
+        && old.indexes.allSatisfy { index in new.indexes.contains { $0.storage === index.storage } }
     }
   }
 
@@ -72,7 +72,7 @@ package struct DefinitionAdoption {
     var affected: Set<OID> = []
     for table in objects.compactMap(\.table) {
       let readable = known.index[table.oid]?.table?.indexes.filter { $0.isValid && !$0.isNewerThanSnapshot } ?? []
-      for index in table.indexes where !readable.contains(where: { $0.storage == index.storage }) {
+      for index in table.indexes where !readable.contains(where: { $0.storage === index.storage }) {
         newer.insert(index.oid)
         affected.insert(table.oid)
         // A scan of a partitioned table that uses an index also uses its partitions.

@@ -88,6 +88,6 @@ extension TableDescriptor {
   package func isExchanged(for next: TableDescriptor) -> Bool {
     guard let rewrite else { return false }
     if isPartitioned || next.isPartitioned { return true }
-    return rewrite.target?.destinations.contains { $0.table.storage == next.storage } == true
+    return rewrite.target?.destinations.contains { $0.table.storage === next.storage } == true
   }
 }

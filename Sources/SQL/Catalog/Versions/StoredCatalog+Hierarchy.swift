@@ -69,25 +69,25 @@ extension TableDescriptor {
   package func onlyInherits(_ part: InheritedPart) -> Bool {
     guard partitionOf == nil else { return true }
     return switch part {
-    case .column(let name): columns.contains { $0.name == name && $0.isOnlyInherited == true }
+    case .column(let name): columns.contains { $0.name === name && $0.isOnlyInherited == true }
     case .check(let name): inheritableCheck(name)?.isOnlyInherited == true
     }
   }
 
-  package func hasColumn(_ name: String) -> Bool { columns.contains { $0.name == name } }
+  package func hasColumn(_ name: String) -> Bool { columns.contains { $0.name === name } }
 
   /// Returns nil if there is no check with this name, or if it is NO INHERIT.
   package func inheritableCheck(_ name: String) -> CheckDescriptor? {
-    checks.first { $0.name == name && $0.isNoInherit != true }
+    checks.first { $0.name === name && $0.isNoInherit != true }
   }
 
   /// Marks a column or a check as the table's own, whichever parents have it too.
   package mutating func adopt(_ part: InheritedPart) {
     switch part {
     case .column(let name):
-      for position in columns.indices where columns[position].name == name { columns[position].isOnlyInherited = nil }
+      for position in columns.indices where columns[position].name === name { columns[position].isOnlyInherited = nil }
     case .check(let name):
-      for position in checks.indices where checks[position].name == name { checks[position].isOnlyInherited = nil }
+      for position in checks.indices where checks[position].name === name { checks[position].isOnlyInherited = nil }
     }
   }
 

@@ -1,6 +1,7 @@
 import FSEncoding
 import FSPrimitives
 import FSSQLTypes
+import FSSchema
 
 extension StoredCatalog {
   /// Whether the reads of a table, a view or a schema of this catalog are still valid if the object has a later row: the same
@@ -8,7 +9,7 @@ extension StoredCatalog {
   ///
   /// - Parameter storageNames: The stored tables that have been read. Other indexes may come and go.
   /// - Throws: XX001.
-  package func keepsReads(of oid: OID, from storageNames: Set<String>, afterChangeTo row: [UInt8]?) throws -> Bool {
+  package func keepsReads(of oid: OID, from storageNames: Set<Name>, afterChangeTo row: [UInt8]?) throws -> Bool {
     guard let known = index[oid], known.row?.bytes() != row else { return true }
     guard let row else { return false }
     switch (known.entry, try decode(row, of: oid)) {
@@ -16,17 +17,17 @@ extension StoredCatalog {
     case (.view(var old), .view(let new)):
       old.comment = new.comment
       return old.json == new.json
-    case (.schema(let old), .schema(let new)): return old.name == new.name && !new.isDropped
+    case (.schema(let old), .schema(let new)): return old.name === new.name && !new.isDropped
     default: return false
     }
   }
 }
 
 extension TableDescriptor {
-  fileprivate func keepsReads(of old: TableDescriptor, from storageNames: Set<String>) -> Bool {
-    let keepsRows = storage == old.storage
+  fileprivate func keepsReads(of old: TableDescriptor, from storageNames: Set<Name>) -> Bool {
+    let keepsRows = storage === old.storage
     let keepsIndexes = old.indexes.allSatisfy { index in
-      index.storage.map(storageNames.contains) != true || indexes.contains { $0.storage == index.storage }
+      index.storage.map { storageNames.contains(Name($0)) } != true || indexes.contains { $0.storage === index.storage }
     }
     // Each change of the partitions or the inheritors on any level raises the revision.
     let keepsPartitions = !isPartitioned && !hasChildren && !old.hasChildren || revision == old.revision
@@ -36,9 +37,9 @@ extension TableDescriptor {
       if PlantedBug.newPartitionIgnored.isPlanted, !keepsPartitions { return true }
     #endif
     let keepsColumns = columns.elementsEqual(old.columns) { new, old in
-      new.id == old.id && new.name == old.name && new.type.oid == old.type.oid && new.collation == old.collation
+      new.id == old.id && new.name === old.name && new.type.oid == old.type.oid && new.collation == old.collation
     }
-    return keepsRows && keepsIndexes && keepsPartitions && keepsColumns && name == old.name && schema == old.schema
+    return keepsRows && keepsIndexes && keepsPartitions && keepsColumns && name === old.name && schema == old.schema
       && rowSecurity.revision == old.rowSecurity.revision
   }
 }

@@ -82,7 +82,7 @@ package final class StoredCatalog: Sendable {
       guard case .object(let oid) = key else { return }
       let new = decoded ?? StoredCatalog.empty.index[oid]
       index.set(new, for: oid)
-      if old?.schema?.name != new?.schema?.name { renamedSchemas.append(oid) }
+      if old?.schema?.name !== new?.schema?.name { renamedSchemas.append(oid) }
       changed.append(oid)
     }
 
@@ -161,7 +161,7 @@ package final class StoredCatalog: Sendable {
   package func publication(_ oid: OID) -> Publication? { index[oid]?.publication }
 
   package func publication(named name: String) -> Publication? {
-    index.members(of: .named(name)).compactMap { $0.publication }.first { $0.name == name }
+    index.members(of: .named(name)).compactMap { $0.publication }.first { $0.name === name }
   }
 
   /// Returns the OID of the table or the publication that stores the membership with this OID.
@@ -240,7 +240,7 @@ package final class StoredCatalog: Sendable {
 
   func schema(named name: String) -> SchemaDescriptor? {
     for object in index.candidates(for: ObjectName(schema: name)) {
-      if let schema = object.schema, schema.name == name { return schema }
+      if let schema = object.schema, schema.name === name { return schema }
     }
     return nil
   }
@@ -249,7 +249,7 @@ package final class StoredCatalog: Sendable {
   package func userType(_ oid: OID) -> UserType? { index.userType(oid) }
 
   package func database(named name: String) -> DatabaseDescriptor? {
-    index.candidates(for: ObjectName(database: name)).lazy.compactMap(\.database).first { $0.name == name }
+    index.candidates(for: ObjectName(database: name)).lazy.compactMap(\.database).first { $0.name === name }
   }
 
   package func schemaName(_ oid: OID) -> String? { index[oid]?.schema?.name }
@@ -265,7 +265,7 @@ package final class StoredCatalog: Sendable {
   /// Returns the table whose rows, or one of whose indexes, are in the stored table with this name.
   package func table(owning storage: String) -> TableDescriptor? {
     index.members(of: .named(storage)).lazy.compactMap(\.table).first { table in
-      table.storage == storage || table.indexes.contains { $0.storage == storage }
+      table.storage === storage || table.indexes.contains { $0.storage === storage }
     }
   }
 

@@ -108,7 +108,7 @@ package struct Resolution: Codable, Sendable {
   }
 
   private func calls(of name: String, with arguments: [SQLType]) -> [Call] {
-    calls.filter { $0.name == name && $0.arguments.elementsEqual(arguments) { $0 == TypeKey($1) } }
+    calls.filter { $0.name === name && $0.arguments.elementsEqual(arguments) { $0 == TypeKey($1) } }
   }
 
   package func fields(of type: SQLType) -> [ViewDescriptor.Reference.Column]? {

@@ -9,6 +9,6 @@ extension ViewDescriptor {
 
   package var checkOption: CheckOption? { option("check_option").flatMap { CheckOption(rawValue: $0.asciiLowercased) } }
 
-  private func option(_ name: String) -> String? { options?.parameters.first { $0.name == name }?.value }
+  private func option(_ name: String) -> String? { options?.parameters.first { $0.name === name }?.value }
   private func isEnabled(_ name: String) -> Bool { option(name).flatMap { TextFormat.boolean($0) } ?? false }
 }

@@ -1,4 +1,5 @@
 import FSSQLTypes
+import FSSchema
 
 /// The options that a consumer passes to `pgoutput`.
 ///
@@ -32,7 +33,7 @@ struct PGOutputOptions {
         guard let names = Quoting.identifiers(in: value ?? "", separator: ",") else {
           throw SQLError(.invalidName, "publication_names must be a list of names")
         }
-        publications = Set(names).sorted()
+        publications = Set(names.map(Name.init)).sorted().map { $0.text }
       case "binary": isBinary = try isOn()
       case "messages": sendsMessages = try isOn()
       case "streaming": if try isOn() { versionMin = max(versionMin, 2) }

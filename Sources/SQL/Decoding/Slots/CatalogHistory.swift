@@ -177,7 +177,7 @@ extension CatalogHistory.Effects {
     _ table: TableDescriptor, previous old: TableDescriptor?, _ copies: StorageCopies.Sources
   ) {
     previous[table.oid] = old
-    guard old?.storage != table.storage else { return }
+    guard old?.storage !== table.storage else { return }
     if StorageName.isRestored(table.storage) { restored.append(table) }
     // The rows of a new table are insertions, unless it replaces an implicit table.
     guard old != nil || table.conversion != nil else { return }

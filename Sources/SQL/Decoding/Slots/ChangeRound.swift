@@ -41,7 +41,7 @@ final class ChangeRound {
   private let memory: MemoryReservation
   /// The dictionaries are never iterated.
   private var sources: [TableID: Source] = [:]
-  private var tablesByName: [String: TableID] = [:]
+  private var tablesByName: [Name: TableID] = [:]
   private var updateCounts: [UpdatedTable: Int] = [:]
   private var commitPositions: [Timestamp: Int] = [:]
   /// After `finish`, those that have not been taken, last first.
@@ -93,10 +93,10 @@ final class ChangeRound {
   }
 
   private func addSource(_ table: Table) -> Source {
-    let isIndex = catalog.table(owning: table.name).map { $0.storage != table.name } ?? false
+    let isIndex = catalog.table(owning: table.name).map { $0.storage !== table.name } ?? false
     let source = Source(table: table, isCatalog: KeyValueTable.isMetadata(table.name), isIndex: isIndex)
     sources[table.id] = source
-    tablesByName[table.name] = table.id
+    tablesByName[Name(table.name)] = table.id
     return source
   }
 
@@ -139,7 +139,7 @@ final class ChangeRound {
 
   /// Returns the number of keys in a stored table that a transaction has overwritten.
   func updateCount(in storage: String, of commit: Commit) -> Int {
-    tablesByName[storage].flatMap { updateCounts[UpdatedTable(timestamp: commit.timestamp, table: $0)] } ?? 0
+    tablesByName[Name(storage)].flatMap { updateCounts[UpdatedTable(timestamp: commit.timestamp, table: $0)] } ?? 0
   }
 }
 

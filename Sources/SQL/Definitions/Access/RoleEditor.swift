@@ -30,8 +30,11 @@ struct RoleEditor {
         detail: "Role names starting with \"pg_\" or \"fs_\" are reserved.")
     }
     let roles = editor.policy.roles
-    guard !roles.contains(where: { $0.name == name }) else {
-      throw SQLError(.duplicateObject, "role \"\(name)\" already exists")
+    // Owners, grants, tokens and shares compare the names of roles by canonical equivalence, so no two roles may be equivalent.
+    if let other = roles.first(where: { $0.name == name }) {
+      guard other.name !== name else { throw SQLError(.duplicateObject, "role \"\(name)\" already exists") }
+      throw SQLError.unsupported(
+        "a role whose name differs from another's only in Unicode normalization", hint: "Choose another name.")
     }
     guard roles.count < Self.rolesMax else {
       throw SQLError(.programLimitExceeded, "a cluster can have at most \(Self.rolesMax) roles")

@@ -22,7 +22,7 @@ struct RowPolicyEditor {
         names.missingSchema(of: command.table) ?? names.missingRelation(command.table), if: ifExists)
     }
     guard case .table(let table) = relation,
-      var policy = table.rowSecurity.policies.first(where: { $0.name == command.name })
+      var policy = table.rowSecurity.policies.first(where: { $0.name === command.name })
     else {
       let message = "policy \"\(command.name)\" for table \"\(command.table.name)\" does not exist"
       return try editor.skip(SQLError(.undefinedObject, message), if: ifExists)
@@ -76,7 +76,7 @@ struct RowPolicyEditor {
   }
 
   private static func checkIsFree(_ name: String, in table: TableDescriptor) throws {
-    guard table.rowSecurity.policies.contains(where: { $0.name == name }) else { return }
+    guard table.rowSecurity.policies.contains(where: { $0.name === name }) else { return }
     throw SQLError(.duplicateObject, "policy \"\(name)\" for table \"\(table.name)\" already exists")
   }
 

@@ -175,7 +175,7 @@ extension AddOnDescriptor: RestorableObject {
   func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
     if let operation {
       let other = live.operatorsAndCasts.first { other in
-        other.schema == schema && other.name == name && trusts(other)
+        other.schema == schema && other.name === name && trusts(other)
           && other.operation?.function?.oid == operation.function?.oid
           && other.operation?.types.elementsEqual(operation.types, by: { isSame($1, $0) }) == true
       }

@@ -99,7 +99,7 @@ struct OperatorEditor {
     operation.negator = syntax.negator?.name
     operation.canHash = syntax.canHash
     operation.canMerge = syntax.canMerge
-    guard operation.negator != name.name else { throw SQLError.invalidRoutine("operator cannot be its own negator") }
+    guard operation.negator !== name.name else { throw SQLError.invalidRoutine("operator cannot be its own negator") }
     try set(syntax.estimators, in: &operation)
     try add(operation, named: name.name, in: schema, owner: editor.identity.user)
   }

@@ -5,6 +5,7 @@ import FSSQLSession
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// Adds and changes the columns of tables.
 struct ColumnEditor {
@@ -67,9 +68,9 @@ struct ColumnEditor {
     guard columns.count <= SQLLimits.columnsMax, columns.last?.id ?? 0 <= SQLLimits.columnsMax else {
       throw SQLError(.tooManyColumns, "tables can have at most \(SQLLimits.columnsMax) columns")
     }
-    var seen: Set<String> = []
+    var seen: Set<Name> = []
     for column in columns {
-      guard seen.insert(column.name).inserted else {
+      guard seen.insert(Name(column.name)).inserted else {
         throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
       }
       let scalar = column.type.element ?? column.type
@@ -134,7 +135,7 @@ struct ColumnEditor {
     var added: [Addition] = []
     for request in requests {
       let name = request.column.name.name
-      guard !table.columns.contains(where: { $0.name == name }) else {
+      guard !table.columns.contains(where: { $0.name === name }) else {
         try editor.skip(
           SQLError(.duplicateColumn, "column \"\(name)\" of relation \"\(old.name)\" already exists"),
           if: request.ifNotExists)
@@ -333,7 +334,7 @@ struct ColumnEditor {
     }
     let given = try options.filter { $0.name == "sequence_name" }.map { try Parser.name($0.values) }
     guard given.count <= 1 else { throw SQLError(.syntaxError, "conflicting or redundant options") }
-    guard given.allSatisfy({ $0.schema == nil || $0.schema == editor.names.catalog.schema(table.schema)?.name }) else {
+    guard given.allSatisfy({ $0.schema == nil || $0.schema === editor.names.catalog.schema(table.schema)?.name }) else {
       throw SQLError.unsupported("an identity sequence in another schema than its table")
     }
     let name = try editor.claimName(given.first?.name, of: table, [column.name], "seq")
@@ -354,7 +355,7 @@ struct ColumnEditor {
 extension TableDescriptor {
   /// Throws 0A000 if a schema change names one of PostgreSQL's system columns.
   func checkIsNoSystemColumn(_ name: String) throws {
-    guard SystemColumnNames.all.contains(name), !columns.contains(where: { $0.name == name }) else { return }
+    guard SystemColumnNames.all.contains(name), !columns.contains(where: { $0.name === name }) else { return }
     throw SQLError.unsupported("the system column \"\(name)\" in a schema change")
   }
 }

@@ -214,7 +214,7 @@ struct ConcurrentIndexBuild {
     try transaction.lockDescriptors([part.table])
     guard case .index(let index, let table)? = transaction.catalog.relation(part.index) else { throw Self.removed }
     let layout = try transaction.layout(of: table)
-    let range = position.flatMap { $0.storage == table.storage ? $0.rest : nil } ?? layout.wholeRange
+    let range = position.flatMap { $0.storage === table.storage ? $0.rest : nil } ?? layout.wholeRange
     let done: (rows: Int, rest: KeyRange?)
     switch step {
     case .load(let count):

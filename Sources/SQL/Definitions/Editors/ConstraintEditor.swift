@@ -18,8 +18,8 @@ struct ConstraintEditor {
     if isEmpty, try repeatsInheritedCheck(constraint, of: table) { return }
     if try mergesWithInheritedCheck(constraint, of: &table) { return try editor.save(.table(table)) }
     // The name of a key is also that of a relation, for which there is another error.
-    if let name = constraint.name, table.constraintNames.contains(name),
-      !table.allIndexes.contains(where: { $0.name == name && $0.constraint != nil })
+    if let name = constraint.name, table.constraintNames.contains(exactly: name),
+      !table.allIndexes.contains(where: { $0.name === name && $0.constraint != nil })
     {
       throw Self.exists(name, in: table)
     }
@@ -52,7 +52,7 @@ struct ConstraintEditor {
   private func repeatsInheritedCheck(_ constraint: Syntax.Constraint, of table: TableDescriptor) throws -> Bool {
     guard case .check(let syntax, false) = constraint.kind,
       let parent = table.partitionOf.flatMap({ editor.names.catalog.table($0.parent) }),
-      let inherited = parent.checks.first(where: { $0.name == constraint.name })
+      let inherited = parent.checks.first(where: { $0.name === constraint.name })
     else { return false }
     var declared = table
     declared.checks = []
@@ -92,9 +92,9 @@ struct ConstraintEditor {
   private func name(_ given: String?, in table: TableDescriptor, _ columns: [String], _ label: String) throws -> String
   {
     guard let given else {
-      return editor.chooseName(table.name, columns, label, isTaken: Set(table.constraintNames).contains)
+      return editor.chooseName(table.name, columns, label, isTaken: table.constraintNames.contains(exactly:))
     }
-    guard !table.constraintNames.contains(given) else { throw Self.exists(given, in: table) }
+    guard !table.constraintNames.contains(exactly: given) else { throw Self.exists(given, in: table) }
     return given
   }
 
@@ -203,7 +203,7 @@ struct ConstraintEditor {
     var positions: [Int] = []
     for column in syntax.assignedColumns {
       _ = try table.position(of: column)
-      guard let position = syntax.columns.firstIndex(where: { $0.name == column.name }) else {
+      guard let position = syntax.columns.firstIndex(where: { $0.name === column.name }) else {
         throw SQLError(
           .invalidColumnReference, "column \"\(column.name)\" of ON DELETE must be part of the foreign key")
       }
@@ -222,15 +222,15 @@ struct ConstraintEditor {
 
   /// VALIDATE CONSTRAINT.
   func validate(_ name: String, of oid: OID) throws {
-    if let key = try editor.lockTable(oid).foreignKeys.first(where: { $0.name == name }) {
+    if let key = try editor.lockTable(oid).foreignKeys.first(where: { $0.name === name }) {
       try editor.lock([.object(key.parent)], SessionLock(.keyShare))
     }
     try editor.updateTable(oid) { table in
-      if let position = table.checks.firstIndex(where: { $0.name == name }) {
+      if let position = table.checks.firstIndex(where: { $0.name === name }) {
         if !exchange(&table.checks[position].isValidated, with: true) {
           try editor.rebuilder.validate(table, checks: [name])
         }
-      } else if let position = table.foreignKeys.firstIndex(where: { $0.name == name }) {
+      } else if let position = table.foreignKeys.firstIndex(where: { $0.name === name }) {
         guard !exchange(&table.foreignKeys[position].isValidated, with: true) else { return }
         let key = table.foreignKeys[position]
         guard let parent = editor.names.catalog.table(key.parent) else { throw SQLError.droppedConcurrently }
@@ -245,7 +245,7 @@ struct ConstraintEditor {
 
   func setTiming(of name: String, in oid: OID, isDeferrable: Bool, isInitiallyDeferred: Bool) throws {
     try editor.updateTable(oid) { table in
-      guard let position = table.foreignKeys.firstIndex(where: { $0.name == name }) else {
+      guard let position = table.foreignKeys.firstIndex(where: { $0.name === name }) else {
         throw Self.wrongKind(name, in: table, "a foreign key")
       }
       table.foreignKeys[position].options.isDeferrable = isDeferrable
@@ -254,7 +254,7 @@ struct ConstraintEditor {
   }
 
   private static func wrongKind(_ name: String, in table: TableDescriptor, _ kind: String) -> SQLError {
-    guard table.constraintNames.contains(name) else { return missing(name, in: table) }
+    guard table.constraintNames.contains(exactly: name) else { return missing(name, in: table) }
     return SQLError(.wrongObjectType, "constraint \"\(name)\" of relation \"\(table.name)\" is not \(kind) constraint")
   }
 }

@@ -37,7 +37,7 @@ struct DefinitionCopier {
   func isSame(_ original: StoredExpression?, as own: StoredExpression?) throws -> Bool {
     guard let original, let own else { return original == nil && own == nil }
     let identity = DefinitionCopier(from: target, to: target, positions: Array(target.columns.indices), editor)
-    return try copy(original).text == identity.copy(own).text
+    return try copy(original).text === identity.copy(own).text
   }
 
   func addGenerationExpressions(to table: inout TableDescriptor) throws {
@@ -50,7 +50,7 @@ struct DefinitionCopier {
 
   /// Adds a copy of one of the source's checks. Throws 42710 if its name is taken.
   func add(_ original: CheckDescriptor, to table: inout TableDescriptor) throws {
-    guard !table.constraintNames.contains(original.name) else {
+    guard !table.constraintNames.contains(exactly: original.name) else {
       throw ConstraintEditor.exists(original.name, in: table)
     }
     var check = original

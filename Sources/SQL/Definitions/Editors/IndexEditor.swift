@@ -18,7 +18,7 @@ struct IndexEditor {
   )? {
     guard var table = try editor.lockIndexableTable(name) else { return nil }
     // A dump has both the parameter that adds an automatic index and the statement that creates it.
-    if fills, !ifNotExists, let automatic = table.indexes.first(where: { $0.isAutomatic && $0.name == syntax.name }) {
+    if fills, !ifNotExists, let automatic = table.indexes.first(where: { $0.isAutomatic && $0.name === syntax.name }) {
       try IndexEditor(editor.locking(.exclusive)).dropAutomatic(automatic, of: table.oid)
       table = try editor.lockTable(table.oid)
     }
@@ -233,7 +233,7 @@ struct IndexEditor {
     let database = editor.transaction.database
     var schemas = catalog.stored.schemas
     if isDatabase {
-      guard container.isEmpty || container == database.name else {
+      guard container.isEmpty || container === database.name else {
         throw SQLError.unsupported("REINDEX of another database")
       }
       try editor.access.requireOwnership(of: Securable(database))

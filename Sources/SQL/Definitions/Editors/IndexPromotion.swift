@@ -18,13 +18,13 @@ struct IndexPromotion {
     let old = try editor.lockTable(oid)
     var index = try findIndex(of: old)
     try checkDefinition(of: index, in: old)
-    if let name = syntax.name, name != index.name {
+    if let name = syntax.name, name !== index.name {
       editor.notices.add(
         "ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"\(index.name)\" to \"\(name)\"")
       _ = try editor.claim(Syntax.Name(schema: editor.names.catalog.schema(old.schema)?.name, name: name))
       index.name = name
     }
-    guard !old.constraintNames.contains(index.name) else { throw ConstraintEditor.exists(index.name, in: old) }
+    guard !old.constraintNames.contains(exactly: index.name) else { throw ConstraintEditor.exists(index.name, in: old) }
     index.constraint = try editor.allocateOID(in: oid)
 
     if let rule = syntax.conflicts { return try makeDeferrable(index, of: old, rule) }

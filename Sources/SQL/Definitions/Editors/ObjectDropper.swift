@@ -248,7 +248,7 @@ struct ObjectDropper {
   func dropColumn(_ name: String, of oid: OID, ifExists: Bool) throws {
     let table = try editor.lockTable(oid)
     try table.checkIsNoSystemColumn(name)
-    guard let id = table.columns.first(where: { $0.name == name })?.id else {
+    guard let id = table.columns.first(where: { $0.name === name })?.id else {
       return try editor.skip(
         SQLError(.undefinedColumn, "column \"\(name)\" of relation \"\(table.name)\" does not exist"), if: ifExists)
     }
@@ -281,13 +281,13 @@ struct ObjectDropper {
 
   func dropConstraint(_ name: String, of oid: OID, ifExists: Bool) throws {
     let table = try editor.lockTable(oid)
-    if let key = table.foreignKeys.first(where: { $0.name == name }) {
+    if let key = table.foreignKeys.first(where: { $0.name === name }) {
       try dropForeignKey(key.oid, of: oid)
-    } else if let index = table.allIndexes.first(where: { $0.name == name && $0.constraint != nil }) {
+    } else if let index = table.allIndexes.first(where: { $0.name === name && $0.constraint != nil }) {
       try removeIndex(index.oid, of: oid, as: "constraint \(name) on table \(table.name)")
-    } else if table.checks.contains(where: { $0.name == name }) {
-      try editor.updateTable(oid) { $0.checks.removeAll { $0.name == name } }
-    } else if let trigger = table.triggers.first(where: { $0.constraint?.name == name }) {
+    } else if table.checks.contains(where: { $0.name === name }) {
+      try editor.updateTable(oid) { $0.checks.removeAll { $0.name === name } }
+    } else if let trigger = table.triggers.first(where: { $0.constraint?.name === name }) {
       throw SQLError(
         .dependentObjectsStillExist,
         "cannot drop constraint \(name) on table \(table.name) because trigger \(trigger.name) requires it",

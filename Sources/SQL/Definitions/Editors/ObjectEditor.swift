@@ -34,7 +34,7 @@ struct ObjectEditor {
         if case .column = object.part, case .table(let table)? = try editor.names.find(object.name) {
           try TypedTables.checkColumnsCanChange(table)
         }
-        guard name != label.name else {
+        guard name !== label.name else {
           let state: SQLState = if case .column = object.part { .duplicateColumn } else { .duplicateObject }
           throw SQLError(state, "\"\(name)\" of relation \"\(object.name.name)\" already exists")
         }
@@ -71,8 +71,8 @@ struct ObjectEditor {
           try RoutineEditor(editor).checkRenaming(of: other.columns[position], in: oid)
           other.columns[position].name = new
         } else if case .constraint(let old) = object.part {
-          guard !other.constraintNames.contains(new) else { throw ConstraintEditor.exists(new, in: other) }
-          for position in other.checks.indices where other.checks[position].name == old {
+          guard !other.constraintNames.contains(exactly: new) else { throw ConstraintEditor.exists(new, in: other) }
+          for position in other.checks.indices where other.checks[position].name === old {
             other.checks[position].name = new
           }
           other.sortChecks()
@@ -220,7 +220,7 @@ struct ObjectEditor {
       try editor.save(.sequence(it))
     case (.index(let index, var table), .whole):
       let (name, _, _, comment) = try changed(index.name, table.schema, "", index.comment, .index)
-      if index.constraint != nil, name != index.name, table.constraintNames.contains(name) {
+      if index.constraint != nil, name !== index.name, table.constraintNames.contains(exactly: name) {
         throw ConstraintEditor.exists(name, in: table)
       }
       table.updateIndex(index.oid) { ($0.name, $0.comment) = (name, comment) }
@@ -276,16 +276,16 @@ struct ObjectEditor {
     _ name: String, in columns: inout [ColumnDescriptor], of relation: Relation,
     _ change: (inout Label, Syntax.ObjectKind?) throws -> Void
   ) throws {
-    guard let position = columns.firstIndex(where: { $0.name == name }) else {
+    guard let position = columns.firstIndex(where: { $0.name === name }) else {
       throw SQLError(.undefinedColumn, "column \"\(name)\" of relation \"\(relation.identity.name)\" does not exist")
     }
     var label = Label(name: name, schema: 0, owner: "", comment: columns[position].comment)
     try change(&label, nil)
-    guard label.name == name || !columns.contains(where: { $0.name == label.name }) else {
+    guard label.name === name || !columns.contains(where: { $0.name === label.name }) else {
       throw SQLError(
         .duplicateColumn, "column \"\(label.name)\" of relation \"\(relation.identity.name)\" already exists")
     }
-    if label.name != name { try RoutineEditor(editor).checkRenaming(of: columns[position], in: relation.identity.oid) }
+    if label.name !== name { try RoutineEditor(editor).checkRenaming(of: columns[position], in: relation.identity.oid) }
     (columns[position].name, columns[position].comment) = (label.name, label.comment)
   }
 
@@ -296,22 +296,22 @@ struct ObjectEditor {
     func changed(_ comment: String?, _ kind: Syntax.ObjectKind?) throws -> (String, String?) {
       var label = Label(name: name, schema: original.schema, owner: "", comment: comment)
       try change(&label, kind)
-      guard label.name == name || !original.constraintNames.contains(label.name) else {
+      guard label.name === name || !original.constraintNames.contains(exactly: label.name) else {
         throw ConstraintEditor.exists(label.name, in: original)
       }
       return (label.name, label.comment)
     }
-    if let position = table.checks.firstIndex(where: { $0.name == name }) {
+    if let position = table.checks.firstIndex(where: { $0.name === name }) {
       (table.checks[position].name, table.checks[position].comment) = try changed(table.checks[position].comment, nil)
       table.sortChecks()
-    } else if let position = table.foreignKeys.firstIndex(where: { $0.name == name }) {
+    } else if let position = table.foreignKeys.firstIndex(where: { $0.name === name }) {
       (table.foreignKeys[position].name, table.foreignKeys[position].comment) = try changed(
         table.foreignKeys[position].comment, nil)
-    } else if let index = table.allIndexes.first(where: { $0.name == name && $0.constraint != nil }) {
+    } else if let index = table.allIndexes.first(where: { $0.name === name && $0.constraint != nil }) {
       try table.updateIndex(index.oid) {
         ($0.name, $0.constraintComment) = try changed(index.constraintComment, .index)
       }
-    } else if let position = table.triggers.firstIndex(where: { $0.constraint?.name == name }) {
+    } else if let position = table.triggers.firstIndex(where: { $0.constraint?.name === name }) {
       let (newName, comment) = try changed(table.triggers[position].constraint?.comment, nil)
       table.triggers[position].constraint?.name = newName
       table.triggers[position].constraint?.comment = comment

@@ -45,11 +45,11 @@ extension SchemaEditor {
     var parts: [String] = []
     for column in columns {
       var part = column
-      for number in 1...columns.count where parts.contains(part) { part = column + String(number) }
+      for number in 1...columns.count where parts.contains(exactly: part) { part = column + String(number) }
       parts.append(part)
     }
     return chooseName(table, parts, label) {
-      taken.contains($0) || names.catalog.relation(named: $0, in: schema) != nil
+      taken.contains(exactly: $0) || names.catalog.relation(named: $0, in: schema) != nil
     }
   }
 }

@@ -250,7 +250,7 @@ struct SchemaEditor {
     case .references(let names):
       let used = UsedColumns()
       used.referenced = Set(
-        relation.columns.filter { column in names.contains { $0.name == column.name } }.map { $0.id })
+        relation.columns.filter { column in names.contains { $0.name === column.name } }.map { $0.id })
       if names.isEmpty { used.referenced = Set(relation.asTable?.primaryKey?.columns.map { $0.id } ?? []) }
       try access.authorize([Requirement(object: object, privileges: .references, columns: used)])
     case .drop where try access.allows({ schema.map($0.owns) ?? false }): break

@@ -9,7 +9,7 @@ struct SchemaElements {
 
   /// Throws 42P15 or 42P16 if an element belongs in another schema.
   func create(_ elements: [Syntax.SchemaElement], owner: String) throws {
-    for given in elements.compactMap({ $0.relation?.schema }) where given != schema {
+    for given in elements.compactMap({ $0.relation?.schema }) where given !== schema {
       throw given == "pg_temp"
         ? SQLError(.invalidTableDefinition, "cannot create temporary relation in non-temporary schema")
         : SQLError(SQLState("42P15"), "an element of schema \"\(schema)\" cannot be created in schema \"\(given)\"")

@@ -36,7 +36,7 @@ struct TableAlteration {
     let stillRead = try columnsOnlyRead(by: actions(in: .typeChanges))
     var postponed: [Syntax.TableChange] = []
     for change in actions(in: .drops) {
-      guard case .dropColumn(let name, _, let cascades) = change, stillRead.contains(name) else {
+      guard case .dropColumn(let name, _, let cascades) = change, stillRead.contains(exactly: name) else {
         try apply(change)
         continue
       }
@@ -104,7 +104,7 @@ struct TableAlteration {
     let types = Self.types(in: changes)
     guard !types.isEmpty else { return [] }
     let read = try ColumnTypeEditor(editor).columnsRead(by: types.map { $0.change }, in: table)
-    return read.filter { name in !types.contains { $0.column == name } }
+    return read.filter { name in !types.contains { $0.column === name } }
   }
 
   private func changeTypes(_ changes: [Syntax.TableChange]) throws {

@@ -28,7 +28,7 @@ struct TableRebuilder {
     let unproven = try Set(columns).subtracting(columns.isEmpty ? [] : columnsCheckedForNull(in: table))
     guard !names.isEmpty || !unproven.isEmpty else { return }
     var checked = table
-    checked.checks.removeAll { !names.contains($0.name) }
+    checked.checks.removeAll { !names.contains(exactly: $0.name) }
     for position in checked.columns.indices {
       checked.columns[position].isNotNull = unproven.contains(table.columns[position].id)
     }

@@ -138,10 +138,10 @@ struct ViewEditor {
   private func checkReplacement(of old: [ColumnDescriptor], by new: [ColumnDescriptor]) throws {
     guard new.count >= old.count else { throw SQLError(.invalidTableDefinition, "cannot drop columns from view") }
     for (old, new) in zip(old, new)
-    where old.name != new.name || old.type.oid != new.type.oid || old.modifier != new.modifier {
+    where old.name !== new.name || old.type.oid != new.type.oid || old.modifier != new.modifier {
       throw SQLError(
         .invalidTableDefinition,
-        "cannot change \(old.name == new.name ? "data type" : "name") of view column \"\(old.name)\"")
+        "cannot change \(old.name === new.name ? "data type" : "name") of view column \"\(old.name)\"")
     }
     // A view that release 1.0.0 has created records no collation, whichever its query has.
     for (old, new) in zip(old, new) where old.collation != nil && old.collation != new.collation {

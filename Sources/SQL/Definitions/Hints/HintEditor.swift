@@ -150,7 +150,7 @@ struct HintEditor {
     check: (IndexDescriptor, TableDescriptor) throws -> Void
   ) throws {
     if let name {
-      guard let index = table.allIndexes.first(where: { $0.name == name }) else {
+      guard let index = table.allIndexes.first(where: { $0.name === name }) else {
         let exists = editor.names.catalog.relation(named: name, in: table.schema) != nil
         throw SQLError(
           exists ? .wrongObjectType : .undefinedObject, "index \"\(name)\" for table \"\(table.name)\" does not exist")
@@ -158,7 +158,7 @@ struct HintEditor {
       try check(index, table)
     }
     for index in table.allIndexes {
-      table.updateIndex(index.oid) { StorageHints.set(property, to: index.name == name ? "t" : nil, in: &$0.hints) }
+      table.updateIndex(index.oid) { StorageHints.set(property, to: index.name === name ? "t" : nil, in: &$0.hints) }
     }
   }
 

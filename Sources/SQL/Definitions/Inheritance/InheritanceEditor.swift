@@ -111,7 +111,7 @@ struct InheritanceEditor {
       }
     }
     for check in parent.checks where check.isNoInherit != true {
-      guard let own = child.checks.first(where: { $0.name == check.name }),
+      guard let own = child.checks.first(where: { $0.name === check.name }),
         try copier.isSame(check.expression, as: own.expression)
       else {
         throw SQLError(
@@ -152,10 +152,10 @@ struct InheritanceEditor {
   /// expression can differ from the child's.
   func checkCascadeCanDrop(_ column: ColumnDescriptor, of table: TableDescriptor, with dropped: Referent) throws {
     for parent in table.parents.compactMap(catalog.table(_:)) {
-      guard let inherited = parent.columns.first(where: { $0.name == column.name }) else { continue }
+      guard let inherited = parent.columns.first(where: { $0.name === column.name }) else { continue }
       if case .column(let id, _) = dropped {
         let inputs: [String] = inherited.generation?.columns.map { parent.column($0).name } ?? []
-        if inputs.contains(table.column(id).name) { continue }
+        if inputs.contains(exactly: table.column(id).name) { continue }
       } else if inherited.generation?.objects.contains(dropped.object) == true {
         continue
       }

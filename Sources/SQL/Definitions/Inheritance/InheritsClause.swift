@@ -2,6 +2,7 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// The INHERITS of CREATE TABLE. It merges the columns before the table exists, and adds their other properties afterwards.
 ///
@@ -21,13 +22,13 @@ struct InheritsClause {
     guard !parents.isEmpty else { return own }
     try ColumnEditor(editor).check(own)
     var merged: [ColumnDescriptor] = []
-    var positions: [String: Int] = [:]
+    var positions: [Name: Int] = [:]
     func add(_ given: ColumnDescriptor, isInherited: Bool) throws {
-      guard let position = positions[given.name] else {
+      guard let position = positions[Name(given.name)] else {
         var column = given
         column.id = UInt16(clamping: merged.count + 1)
         column.isOnlyInherited = isInherited ? true : nil
-        positions[given.name] = merged.count
+        positions[Name(given.name)] = merged.count
         return merged.append(column)
       }
       editor.notices.add(
@@ -56,8 +57,8 @@ struct InheritsClause {
       let copier = try DefinitionCopier(fromParent: parent, to: table, editor)
       for (original, position) in zip(parent.columns, copier.positions) {
         let name = original.name
-        let isReplaced = own.contains { $0.name.name == name && $0.hasSourceOfValues }
-        let earlier = parents.prefix { $0.oid != parent.oid }.lazy.flatMap { $0.columns }.first { $0.name == name }
+        let isReplaced = own.contains { $0.name.name === name && $0.hasSourceOfValues }
+        let earlier = parents.prefix { $0.oid != parent.oid }.lazy.flatMap { $0.columns }.first { $0.name === name }
         if let earlier, (earlier.generation == nil) != (original.generation == nil) {
           throw SQLError(.datatypeMismatch, "inherited column \"\(name)\" has a generation conflict")
         }

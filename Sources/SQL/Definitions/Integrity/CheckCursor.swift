@@ -100,7 +100,7 @@ struct CheckScope: Codable {
       tables = nil
       return
     }
-    guard let found = databases.first(where: { $0.name == name }) else {
+    guard let found = databases.first(where: { $0.name === name }) else {
       throw SQLError(.invalidCatalogName, "database \"\(name)\" does not exist")
     }
     database = found.oid

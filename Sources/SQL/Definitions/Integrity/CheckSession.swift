@@ -93,7 +93,7 @@ struct CheckSession {
       case .table(let latest) = try transaction.stored.decode(row, of: table.oid)
     else { return true }
     let current = latest.storageNames
-    return latest.storage != table.storage
-      || names.contains { !current.contains($0) && node.directory.table(named: $0) == nil }
+    return latest.storage !== table.storage
+      || names.contains { !current.contains(exactly: $0) && node.directory.table(named: $0) == nil }
   }
 }

@@ -53,7 +53,7 @@ struct ConstraintCheck {
   }
 
   private mutating func add(_ rule: Rule, _ make: (ConstraintCheck, Rule) throws -> Test) throws {
-    guard !skipped.contains(rule.name) else { return }
+    guard !skipped.contains(exactly: rule.name) else { return }
     let test = try rule.attempt { try make(self, rule) }
     tests.append(test)
   }

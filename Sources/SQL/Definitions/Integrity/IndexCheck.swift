@@ -49,7 +49,7 @@ final class IndexCheck {
       try IndexWriter(rules.indexes[0], of: rules, Evaluator(ExecutionContext(statement, parameters: [])))
     }
     let constraint = Rule(index.isExclusion ? "exclusion constraint" : "deferrable key", index.name)
-    let isSearched = index.conflicts != nil && !skipped.contains(constraint.name)
+    let isSearched = index.conflicts != nil && !skipped.contains(exactly: constraint.name)
     conflicts = isSearched ? (constraint, try constraint.attempt { try ConflictFinder(rules, statement) }) : nil
   }
 

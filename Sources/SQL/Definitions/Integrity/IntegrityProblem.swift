@@ -92,7 +92,7 @@ struct CheckReport: Codable {
 
   /// Counts one row for the problem with the same kind and object. `row` is called only if its description is kept.
   mutating func add(_ problem: IntegrityProblem, row: () -> String) {
-    let known = problems.firstIndex { $0.kind == problem.kind && $0.object == problem.object }
+    let known = problems.firstIndex { $0.kind == problem.kind && $0.object === problem.object }
     let position = known ?? problems.count
     if known == nil { problems.append(problem) }
     problems[position].count += 1

@@ -114,7 +114,7 @@ package final class IntegrityService {
     let reports = [
       try session.readLatest(database, survey.ofDatabase), try survey.ofCluster(),
     ]
-    return reports.contains { $0.problems.contains { $0.object == name } }
+    return reports.contains { $0.problems.contains { $0.object === name } }
   }
 
   private func reply(_ body: () throws -> [UInt8]) -> Reply {

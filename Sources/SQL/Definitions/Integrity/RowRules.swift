@@ -30,12 +30,12 @@ final class RowRules {
     // A partitioned table has no rows. Its partitions have copies of its rules.
     let hasRows = !table.isPartitioned
     indexes = try table.indexes.enumerated().map { position, index in
-      guard hasRows, index.isValid, !skipped.contains(Rule(index).name) else { return nil }
+      guard hasRows, index.isValid, !skipped.contains(exactly: Rule(index).name) else { return nil }
       return try IndexCheck(at: position, of: layout, skipping: skipped, session)
     }
     constraints = try ConstraintCheck(layout, skipping: skipped, session)
     foreignKeys = try table.foreignKeys.compactMap { key in
-      guard hasRows, key.isValidated, !skipped.contains(Rule(key).name) else { return nil }
+      guard hasRows, key.isValidated, !skipped.contains(exactly: Rule(key).name) else { return nil }
       return try ForeignKeyCheck(key, of: layout, session)
     }
     sequences = SequenceCheck(layout, session)

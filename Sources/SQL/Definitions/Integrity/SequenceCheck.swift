@@ -29,7 +29,7 @@ struct SequenceCheck {
       guard [.int2, .int4, .int8, .numeric].contains(column.type.base) else { return nil }
       let ofDomain = column.type.isDomain ? catalog.typeDescriptor(column.type.oid)?.columns.first?.defaultValue : nil
       let defaults = levels.compactMap { level in
-        level.columns.first { $0.name == column.name }?.defaultValue ?? ofDomain
+        level.columns.first { $0.name === column.name }?.defaultValue ?? ofDomain
       }
       return defaults.lazy.compactMap { Self.sequence(of: $0, in: catalog) }.first.map { (column.id, position, $0) }
     }

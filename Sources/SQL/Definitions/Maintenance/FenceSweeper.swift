@@ -73,7 +73,7 @@ final class FenceSweeper {
       else { return nil }
       try editor.lock([.object(oid)], SessionLock(.share, waits: false))
       let catalog = editor.transaction.catalog
-      guard let table = catalog.table(oid), table.storage == storage else { return nil }
+      guard let table = catalog.table(oid), table.storage === storage else { return nil }
       return (table.requiredFence(catalog.context), since)
     }
   }

@@ -29,7 +29,7 @@ final class RetainedStorage {
   /// By the name of the stored table.
   private var kept = SortedMap<String, Entry>()
   /// The names of those that are left to the sweeper. Iterated only where the order does not matter.
-  private var released: Set<String> = []
+  private var released: Set<Name> = []
 
   /// Bounds the work of a node's event loop.
   private static let tablesPerRequest = 32
@@ -68,12 +68,12 @@ final class RetainedStorage {
     }
   }
 
-  private func isUnknown(_ stored: Table) -> Bool { !isKept(stored) && !released.contains(stored.name) }
+  private func isUnknown(_ stored: Table) -> Bool { !isKept(stored) && !released.contains(Name(stored.name)) }
 
   /// Releases what exceeds the limits, and returns the claims that the sweeper has to examine for it.
   func release(beyond limits: RetirementLimits) -> [(database: DatabaseDescriptor, claim: CatalogKey)] {
     let directory = node.directory
-    released = released.filter { directory.table(named: $0) != nil }
+    released = released.filter { directory.table(named: $0.text) != nil }
     for entry in Array(kept.values) where directory.table(entry.stored.id) == nil { kept[entry.stored.name] = nil }
     if limits.count > 0 { measure() }
     let entries = Array(kept.values)
@@ -82,7 +82,7 @@ final class RetainedStorage {
     var claims: [(database: DatabaseDescriptor, claim: CatalogKey)] = []
     for (entry, stays) in zip(entries, stays) where !stays {
       kept[entry.stored.name] = nil
-      released.insert(entry.stored.name)
+      released.insert(Name(entry.stored.name))
       claims.append((entry.database, .claim(entry.id)))
       let end = entry.candidate.seenAt + limits.time
       guard now < end else { continue }

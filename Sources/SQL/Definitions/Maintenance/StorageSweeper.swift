@@ -48,8 +48,8 @@ package final class StorageSweeper {
   /// A new sweeper does not know what an earlier process has left.
   private var needsSurvey = true
   /// The garbage of the previous sweep, and that of the current one, by name. Never iterated.
-  private var garbage: [String: Garbage] = [:]
-  private var stillGarbage: [String: Garbage] = [:]
+  private var garbage: [Name: Garbage] = [:]
+  private var stillGarbage: [Name: Garbage] = [:]
   private var oldestSnapshot: Timestamp?
   /// No snapshot in use is older than the horizon. `oldestSnapshot` can lack a recent one, so the horizon trails by one survey.
   private var horizon = Timestamp.zero
@@ -134,7 +134,7 @@ package final class StorageSweeper {
     var unused: [Table] = []
     for case (.claim(let id), nil) in zip(keys, rows) { unused += storedTables(token: token, id: id) }
     if retention.retirement.count > 0 {
-      try retained.notice(unused.filter { garbage[$0.name] == nil }, of: item.database, token: token, in: table)
+      try retained.notice(unused.filter { garbage[Name($0.name)] == nil }, of: item.database, token: token, in: table)
     }
     var remaining: [CatalogKey] = []
     var removed: [OID] = []
@@ -217,12 +217,12 @@ package final class StorageSweeper {
     let tables = storedTables(token: token, id: id)
     guard !tables.isEmpty else { return try state(of: .counter(id), in: table).row == nil || remove(id, in: table) }
     for stored in tables {
-      stillGarbage[stored.name] = garbage[stored.name] ?? Garbage(since: now)
+      stillGarbage[Name(stored.name)] = garbage[Name(stored.name)] ?? Garbage(since: now)
       if isUnread(stored.name, now: now), !isPinned(stored), try !hasValuesForFeeds(stored), try remove(id, in: table) {
         try drop(stored)
       }
     }
-    return tables.allSatisfy { stillGarbage[$0.name] == nil }
+    return tables.allSatisfy { stillGarbage[Name($0.name)] == nil }
   }
 
   /// Removes the stored tables of a dropped database. Returns false if some have to wait.
@@ -231,7 +231,7 @@ package final class StorageSweeper {
       let isCatalog = StorageName.parse(stored.name)?.id == nil
       guard try !isCatalog || !hasUnreadChanges(droppedDatabase: token, in: table) || hasChunks(stored) == nil
       else { continue }
-      stillGarbage[stored.name] = garbage[stored.name] ?? Garbage(since: now)
+      stillGarbage[Name(stored.name)] = garbage[Name(stored.name)] ?? Garbage(since: now)
       if !isPinned(stored), try !hasValuesForFeeds(stored) { try drop(stored) }
     }
     return storedTables(token: token).isEmpty
@@ -300,7 +300,7 @@ package final class StorageSweeper {
 
   /// Whether every snapshot that could read the table has been released.
   private func isUnread(_ name: String, now: Timestamp) -> Bool {
-    garbage[name].map { $0.since < oldestSnapshot ?? now } ?? false
+    garbage[Name(name)].map { $0.since < oldestSnapshot ?? now } ?? false
   }
 
   /// Whether garbage must be kept for a pinned snapshot.
@@ -309,17 +309,19 @@ package final class StorageSweeper {
   /// later ones count too. They delay the removal only once, or overlapping pins would keep the table for ever.
   private func isPinned(_ table: Table) -> Bool {
     let pins = retention.pins(including: table.id)
-    guard let oldest = pins.first, let newest = pins.last, let state = stillGarbage[table.name] else { return false }
+    guard let oldest = pins.first, let newest = pins.last, let state = stillGarbage[Name(table.name)] else {
+      return false
+    }
     guard oldest > state.since else { return true }
     let lastPin = state.lastPin ?? newest
-    stillGarbage[table.name]?.lastPin = lastPin
+    stillGarbage[Name(table.name)]?.lastPin = lastPin
     return oldest <= lastPin
   }
 
   /// Whether garbage has large values, and a subscription has yet to read its last changes. The change of a row does not include
   /// the values that it leaves as they are. A standby copies chunks as they are. A full disk takes precedence, as it does over the changes themselves.
   private func hasValuesForFeeds(_ table: Table) throws -> Bool {
-    guard !retention.isDiskFull, let since = stillGarbage[table.name]?.since,
+    guard !retention.isDiskFull, let since = stillGarbage[Name(table.name)]?.since,
       retention.subscriptions(covering: table.id).contains(where: {
         $0.cursor < since && $0.name != LinkRecord.subscription
       })
@@ -341,7 +343,7 @@ package final class StorageSweeper {
     retention = try session.node.readRetention()
     guard !isPinned(table) else { return }
     try session.node.perform(.dropTable(table.name))
-    stillGarbage[table.name] = nil
+    stillGarbage[Name(table.name)] = nil
   }
 
   /// Whether a subscription has yet to pass the drop of a database. Its feed needs that database's catalog until then.

@@ -27,7 +27,7 @@ enum PartitionRequirements {
   /// Throws unless an existing table has the parent's columns and checks.
   static func checkDefinition(of table: TableDescriptor, against parent: TableDescriptor, _ editor: SchemaEditor) throws
   {
-    for column in table.columns where !parent.columns.contains(where: { $0.name == column.name }) {
+    for column in table.columns where !parent.columns.contains(where: { $0.name === column.name }) {
       throw SQLError(
         .datatypeMismatch,
         "table \"\(table.name)\" contains column \"\(column.name)\" not found in parent \"\(parent.name)\"")
@@ -41,7 +41,7 @@ enum PartitionRequirements {
       }
     }
     for check in parent.checks {
-      guard let own = table.checks.first(where: { $0.name == check.name }),
+      guard let own = table.checks.first(where: { $0.name === check.name }),
         try copier.isSame(check.expression, as: own.expression)
       else {
         throw SQLError(
@@ -62,7 +62,7 @@ enum PartitionRequirements {
     func difference(_ property: String) -> String {
       "child table \"\(table.name)\" has different \(property) for column \"\(column.name)\""
     }
-    guard let own = table.columns.first(where: { $0.name == column.name }) else {
+    guard let own = table.columns.first(where: { $0.name === column.name }) else {
       throw SQLError(.datatypeMismatch, "child table is missing column \"\(column.name)\"")
     }
     guard own.type.oid == column.type.oid, own.modifier == column.modifier else {
@@ -102,7 +102,7 @@ enum PartitionRequirements {
       }
       throw SQLError.inherited("drop constraint \"\(name)\"", of: table)
     case .alterConstraint(let name, _, _)
-    where table.foreignKeys.contains(where: { $0.name == name && $0.inheritedFrom != nil }):
+    where table.foreignKeys.contains(where: { $0.name === name && $0.inheritedFrom != nil }):
       throw SQLError.inherited("alter constraint \"\(name)\"", of: table, .objectNotInPrerequisiteState)
     default: break
     }
@@ -143,7 +143,7 @@ enum PartitionRequirements {
 extension TableDescriptor {
   /// Throws 42P16 if the partition key uses the column.
   func checkIsOutsidePartitionKey(_ name: String) throws {
-    guard partitionKey?.usedColumns.contains(where: { column($0).name == name }) == true else { return }
+    guard partitionKey?.usedColumns.contains(where: { column($0).name === name }) == true else { return }
     throw SQLError(
       .invalidTableDefinition,
       "cannot change column \"\(name)\" because it is part of the partition key of relation \"\(self.name)\"")

@@ -109,5 +109,5 @@ struct ChangeScope {
 }
 
 extension TableDescriptor {
-  func isNotNull(_ column: String) -> Bool { columns.contains { $0.name == column && $0.isNotNull } }
+  func isNotNull(_ column: String) -> Bool { columns.contains { $0.name === column && $0.isNotNull } }
 }

@@ -59,11 +59,11 @@ struct InheritedParts {
     try descend(from: oid, with: columns.map { $0.name }) { old, parent, names in
       var child = old
       var added: [ColumnDescriptor] = []
-      for column in parent.columns where names.contains(column.name) {
+      for column in parent.columns where names.contains(exactly: column.name) {
         guard column.identity == nil else {
           throw SQLError(.invalidTableDefinition, "cannot add an identity column to a table that has child tables")
         }
-        if let own = old.columns.first(where: { $0.name == column.name }) {
+        if let own = old.columns.first(where: { $0.name === column.name }) {
           try own.checkHasType(of: column)
           editor.notices.add("merging definition of column \"\(column.name)\" for child \"\(child.name)\"")
           continue
@@ -121,7 +121,7 @@ struct InheritedParts {
     -> Bool
   {
     let copier = try DefinitionCopier(fromParent: parent, to: child, editor)
-    if let own = child.checks.first(where: { $0.name == check.name }),
+    if let own = child.checks.first(where: { $0.name === check.name }),
       try copier.isSame(check.expression, as: own.expression)
     {
       try own.checkCanStand(for: check, in: child)
@@ -139,7 +139,7 @@ struct InheritedParts {
   /// whose terms `declared` is written. Returns false if there is no such check. Throws 42P17.
   func merge(_ declared: CheckDescriptor, into table: inout TableDescriptor, _ copier: DefinitionCopier) throws -> Bool
   {
-    guard let position = table.checks.firstIndex(where: { $0.name == declared.name && $0.isOnlyInherited == true }),
+    guard let position = table.checks.firstIndex(where: { $0.name === declared.name && $0.isOnlyInherited == true }),
       try copier.isSame(declared.expression, as: table.checks[position].expression)
     else { return false }
     guard declared.isNoInherit != true else {

@@ -116,9 +116,9 @@ struct PartitionCopies {
     copy.inheritedFrom = key.oid
     copy.comment = nil
     let taken = table.constraintNames
-    if taken.contains(key.name) {
+    if taken.contains(exactly: key.name) {
       copy.name = editor.chooseName(table.name, copy.columns.map { table.column($0).name }, "fkey") {
-        taken.contains($0)
+        taken.contains(exactly: $0)
       }
     }
     table.foreignKeys.append(copy)

@@ -26,7 +26,7 @@ struct PartitionTriggers {
     let table = try editor.lockTable(oid)
     try editor.access.require(
       anyOf: .trigger, on: editor.access.securable(guarding: .table(table), editor.names.catalog))
-    let old = table.triggers.first { $0.name == trigger.name }
+    let old = table.triggers.first { $0.name === trigger.name }
     guard old == nil || replaces && old?.constraint == nil else {
       throw TriggerEditor.exists(trigger.name, on: table.name)
     }
@@ -36,7 +36,7 @@ struct PartitionTriggers {
     copy.comment = old?.comment
     copy.columns = try table.columnIDs(trigger.columns, of: parent)
     if let name = trigger.constraint?.name {
-      guard !table.constraintNames.contains(name) else { throw ConstraintEditor.exists(name, in: table) }
+      guard !table.constraintNames.contains(exactly: name) else { throw ConstraintEditor.exists(name, in: table) }
       copy.constraint?.oid = try editor.allocateOID(in: oid)
       copy.constraint?.comment = nil
     }
@@ -44,7 +44,7 @@ struct PartitionTriggers {
       let binder = Binder(editor.statement, names: editor.names)
       copy.condition = try binder.copy(condition: condition, of: parent, to: table)
     }
-    try TriggerEditor(editor).save(table.triggers.filter { $0.name != copy.name } + [copy], of: .table(table))
+    try TriggerEditor(editor).save(table.triggers.filter { $0.name !== copy.name } + [copy], of: .table(table))
     try propagate(copy, of: table, replaces: replaces)
   }
 
@@ -58,7 +58,7 @@ struct PartitionTriggers {
       family.insert(copy?.oid)
       change(&copy)
       if let copy {
-        guard !triggers.contains(where: { $0.name == copy.name }) else {
+        guard !triggers.contains(where: { $0.name === copy.name }) else {
           throw TriggerEditor.exists(copy.name, on: table.name)
         }
         triggers.append(copy)

@@ -20,9 +20,9 @@ struct FeedReaction: CatalogReaction {
     }
     for object in change.objects where !object.oid.isTemporary {
       switch (object.old, object.new) {
-      case (.schema(let old)?, .schema(let new)?) where old.name != new.name:
+      case (.schema(let old)?, .schema(let new)?) where old.name !== new.name:
         for schema in [old, new] { try recordRenaming(schema: schema.name) }
-      case (.table(let old)?, .table(let new)?) where old.name != new.name || old.schema != new.schema:
+      case (.table(let old)?, .table(let new)?) where old.name !== new.name || old.schema != new.schema:
         for table in [old, new] {
           try recordRenaming(schema: editor.names.catalog.schema(table.schema)?.name ?? "", table: table.name)
         }
@@ -99,7 +99,7 @@ struct FeedReaction: CatalogReaction {
     _ versions: CatalogChange.Versions<TableDescriptor>, _ movements: RowMovements
   ) {
     guard let old = versions.old, !movements.keepsRows(of: old.oid) else { return }
-    let keepsStorage = versions.new?.storage == old.storage
+    let keepsStorage = versions.new?.storage === old.storage
     guard !keepsStorage || old.partitionOf != nil && versions.new?.partitionOf?.parent != old.partitionOf?.parent else {
       return
     }
@@ -108,7 +108,7 @@ struct FeedReaction: CatalogReaction {
     for former in (isResetItself ? [old] : []) + movements.formerAncestors(of: old) {
       guard let table = catalog.table(former.oid) else { continue }
       // Feeds of all tables do not show generated partitions, so they would otherwise not show this change.
-      let isAnnounced = old.isGeneratedPartition && !table.isGeneratedPartition && table.storage == former.storage
+      let isAnnounced = old.isGeneratedPartition && !table.isGeneratedPartition && table.storage === former.storage
       DefinitionWriter(editor.transaction).resetFeeds(of: table.oid, isAnnounced: isAnnounced)
     }
   }
@@ -156,7 +156,7 @@ struct FeedReaction: CatalogReaction {
 
   private func recordCopies(_ movements: RowMovements, in change: CatalogChange) throws {
     let followed = change.tables.compactMap { versions -> TableDescriptor? in
-      guard let old = versions.old, let new = versions.new, new.storage != old.storage else { return nil }
+      guard let old = versions.old, let new = versions.new, new.storage !== old.storage else { return nil }
       return movements.keepsRows(of: old.oid) ? old : nil
     }
     if !followed.isEmpty { try FeedCoverage(editor.node).extend(toDatabaseOf: followed) }

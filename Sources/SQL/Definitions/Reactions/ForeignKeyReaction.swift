@@ -103,7 +103,7 @@ struct ForeignKeyReaction: CatalogReaction {
       let names: [String] = new.columns.filter { changed.contains($0.id) }.map { $0.name }
       for referenced in [new] + catalog.stored.ancestors(of: new) {
         for (child, key) in catalog.references(to: referenced)
-        where key.parentColumns.contains(where: { names.contains(referenced.column($0).name) }) {
+        where key.parentColumns.contains(where: { names.contains(exactly: referenced.column($0).name) }) {
           found.append(Recheck(key: key.oid, table: child.oid, changesType: changesType, readsRows: isRewritten))
         }
       }

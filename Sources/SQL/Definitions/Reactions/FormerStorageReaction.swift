@@ -25,7 +25,7 @@ struct FormerStorageReaction: CatalogReaction {
       // The records of named storage have been copied, because its name does not outlast the exchange.
       guard let old = versions.old, old.rewrite != nil, old.typedStorage == nil else { continue }
       if let new = versions.new {
-        guard new.storage != old.storage, old.isExchanged(for: new) else { continue }
+        guard new.storage !== old.storage, old.isExchanged(for: new) else { continue }
       } else {
         guard old.isGeneratedPartition else { continue }
       }
@@ -41,7 +41,7 @@ struct FormerStorageReaction: CatalogReaction {
 
   private func keep(_ source: TableDescriptor, below ancestors: [TableDescriptor]) throws {
     guard let root = catalog.table((ancestors.last ?? source).oid),
-      !root.formerStorage.contains(where: { $0.table.storage == source.storage }),
+      !root.formerStorage.contains(where: { $0.table.storage === source.storage }),
       let id = StorageName.parse(source.storage)?.id, try hasRecords(source)
     else { return }
     let now = editor.node.bestKnownTime

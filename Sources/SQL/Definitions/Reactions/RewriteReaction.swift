@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
+import FSSchema
 
 /// Keeps the tables of an online rewrite as the job has found them (Docs/Internals/Online-rewrites.md).
 ///
@@ -46,7 +47,9 @@ struct RewriteReaction: CatalogReaction {
   /// A descriptor whose target has other columns cannot even be read again, so it must not be saved. Throws 55006.
   func checkKeepsColumns(_ table: TableDescriptor) throws {
     guard let model = table.rewrite?.target?.destinations.first?.table else { return }
-    if Set(model.columns.map { $0.name }) != Set(table.columns.map { $0.name }) { try checkIsNotMarked(table) }
+    if Set(model.columns.map { Name($0.name) }) != Set(table.columns.map { Name($0.name) }) {
+      try checkIsNotMarked(table)
+    }
   }
 
   private func checkIsNotMarked(_ table: TableDescriptor) throws {

@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLTypes
+import FSSchema
 
 /// Interprets one `CatalogChange` for change feeds: which tables an online rewrite has given its copy, and below which tables the changed
 /// ones were before.
@@ -50,15 +51,15 @@ struct RowMovements {
 
   private mutating func findCopies(in change: CatalogChange) {
     // By the name of the destination's storage. Never iterated.
-    var sources: [String: [TableDescriptor]] = [:]
+    var sources: [Name: [TableDescriptor]] = [:]
     for old in change.tables.compactMap({ $0.old }) {
       for destination in old.rewrite?.target?.destinations ?? [] {
-        sources[destination.table.storage, default: []].append(old)
+        sources[Name(destination.table.storage), default: []].append(old)
       }
     }
     guard !sources.isEmpty else { return }
     for new in change.tables.compactMap({ $0.new }) {
-      guard let origins = sources[new.storage] else { continue }
+      guard let origins = sources[Name(new.storage)] else { continue }
       let keepsRows = origins.allSatisfy { Self.keepsRows(of: $0, in: new) }
       let affected: [OID] = origins.flatMap { [$0] + formerAncestors(of: $0) }.map { $0.oid }
       if keepsRows { kept.formUnion(affected) } else { converted.formUnion(affected) }
@@ -68,7 +69,7 @@ struct RowMovements {
     guard isExchange else { return }
     // The storage of a partitioned table has no rows, but its name identifies the table to feeds and bookmarks.
     for versions in change.tables {
-      guard let old = versions.old, let new = versions.new, new.isPartitioned, new.storage != old.storage else {
+      guard let old = versions.old, let new = versions.new, new.isPartitioned, new.storage !== old.storage else {
         continue
       }
       let ids = [old.storageID].compactMap { $0 }
@@ -82,7 +83,7 @@ struct RowMovements {
       table.primaryKey?.columns.map { table.column($0.id).name }
     }
     return source.typedStorage == nil && source.rewrite?.target?.conversions.isEmpty == true
-      && source.hasSameColumns(as: destination) && keyNames(of: source) == keyNames(of: destination)
+      && source.hasSameColumns(as: destination) && keyNames(of: source) === keyNames(of: destination)
       && source.columns.elementsEqual(destination.columns) { $0.collation == $1.collation }
   }
 }

@@ -224,7 +224,8 @@ extension TypeDescriptor: RestorableObject {
       other.lastColumn >= lastColumn, zip(columns, other.columns).allSatisfy({ $0.isNotNull || !$1.isNotNull })
     else { return [] }
     let known = checks.filter { $0.isValidated }.map { $0.expression.text }
-    return other.checks.allSatisfy { !$0.isValidated || known.contains($0.expression.text) } ? [(oid, other.oid)] : []
+    return other.checks.allSatisfy { !$0.isValidated || known.contains(exactly: $0.expression.text) }
+      ? [(oid, other.oid)] : []
   }
 }
 
@@ -235,7 +236,7 @@ extension [ColumnDescriptor] {
   fileprivate func exist(in live: [ColumnDescriptor], _ isSame: (SQLType, SQLType) -> Bool) -> Bool {
     allSatisfy { old in
       live.contains {
-        $0.id == old.id && $0.name == old.name && $0.modifier == old.modifier && isSame(old.type, $0.type)
+        $0.id == old.id && $0.name === old.name && $0.modifier == old.modifier && isSame(old.type, $0.type)
       }
     }
   }

@@ -212,7 +212,7 @@ final class RestoredDefinitions {
 
   private func isSame(_ old: SQLType, _ new: SQLType) -> Bool {
     guard let own = old.dependency, let other = new.dependency else { return old.oid == new.oid }
-    return old.isArrayOfDefinition == new.isArrayOfDefinition && old.memberName == new.memberName && bind(own) == other
+    return old.isArrayOfDefinition == new.isArrayOfDefinition && old.memberName === new.memberName && bind(own) == other
   }
 
   /// Leaves out the objects that lack a dependency, and then those that depend on them. A table is never left out.
@@ -386,7 +386,8 @@ final class RestoredDefinitions {
   /// Whether the objects get another name. Their foreign keys must then not restrict the live tables, or cascade from them.
   private var isCopy: Bool {
     let name = destination.name
-    return name.schema != backup.selectedSchema?.name || name.table != nil && name.table != backup.selected.first?.name
+    return name.schema !== backup.selectedSchema?.name
+      || name.table != nil && name.table !== backup.selected.first?.name
   }
 
   /// Gives a table its storage, the names of its indexes, and its foreign keys to live tables.
@@ -432,7 +433,7 @@ final class RestoredDefinitions {
     var key = source
     for (position, id) in source.parentColumns.enumerated() {
       guard let wanted = old.columns.first(where: { $0.id == id }),
-        let found = parent.columns.first(where: { $0.name == wanted.name }), isSame(wanted.type, found.type)
+        let found = parent.columns.first(where: { $0.name === wanted.name }), isSame(wanted.type, found.type)
       else { return nil }
       key.parentColumns[position] = found.id
     }

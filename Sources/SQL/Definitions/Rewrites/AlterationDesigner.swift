@@ -26,8 +26,8 @@ struct AlterationDesigner {
 
   func alter(_ table: TableDescriptor, actions text: String) throws {
     let actions = try RewriteActions(parsing: text)
-    for name in actions.droppedConstraints where actions.primaryKey == nil || name != table.primaryKey?.name {
-      throw table.constraintNames.contains(name)
+    for name in actions.droppedConstraints where actions.primaryKey == nil || name !== table.primaryKey?.name {
+      throw table.constraintNames.contains(exactly: name)
         ? RewriteActions.unsupported : ConstraintEditor.missing(name, in: table)
     }
     design.include(table)
@@ -79,7 +79,7 @@ struct AlterationDesigner {
           continue
         }
         let position = try found.firstIndex { $0.root.oid == root.oid } ?? append(root, to: &found)
-        guard !found[position].actions.types.contains(where: { $0.column == column.name }) else { continue }
+        guard !found[position].actions.types.contains(where: { $0.column === column.name }) else { continue }
         let action = "ALTER \(Quoting.identifier(column.name)) TYPE \(type.displayName)"
         found[position].actions.types += try RewriteActions(parsing: action).types
         design.addStep(
@@ -104,7 +104,7 @@ struct AlterationDesigner {
     var found: [(root: TableDescriptor, column: ColumnDescriptor)] = []
     for parent in [root] + catalog.stored.descendants(of: root.oid) {
       for (child, key) in catalog.references(to: parent) {
-        for (own, referenced) in zip(key.columns, key.parentColumns) where parent.column(referenced).name == name {
+        for (own, referenced) in zip(key.columns, key.parentColumns) where parent.column(referenced).name === name {
           found.append((catalog.stored.ancestors(of: child).last ?? child, child.column(own)))
         }
       }
@@ -215,8 +215,8 @@ struct AlterationDesigner {
       StorageHints.set(.replicaIdentity, to: old.hints?[.replicaIdentity], in: &key.hints)
       StorageHints.set(.clustered, to: old.hints?[.clustered], in: &key.hints)
     }
-    if isRoot, let name = syntax.name, name != key.name {
-      guard !table.constraintNames.contains(name) else { throw ConstraintEditor.exists(name, in: table) }
+    if isRoot, let name = syntax.name, name !== key.name {
+      guard !table.constraintNames.contains(exactly: name) else { throw ConstraintEditor.exists(name, in: table) }
       guard catalog.relation(named: name, in: table.schema) == nil else {
         throw SQLError(.duplicateTable, "relation \"\(name)\" already exists")
       }

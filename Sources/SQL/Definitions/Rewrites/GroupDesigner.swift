@@ -52,7 +52,7 @@ struct GroupDesigner {
     guard sharding.automaticGroup != nil || sharding.colocation != nil else { return [first] }
     var found = [first]
     for other in catalog.tables where other.oid != first.oid && other.partitionOf?.bound == first.partitionOf?.bound {
-      guard other.sharding.automaticGroup == sharding.automaticGroup, other.sharding.colocation == sharding.colocation,
+      guard other.sharding.automaticGroup == sharding.automaticGroup, other.sharding.colocation === sharding.colocation,
         let root = catalog.stored.ancestors(of: other).first, try map(of: root) != nil
       else { continue }
       if root.owner == named.owner {

@@ -97,7 +97,7 @@ final class RewriteDesign {
     _ table: TableDescriptor, _ reason: String, remedy: String? = nil, advice: String? = nil,
     state: SQLState = .featureNotSupported
   ) {
-    guard !plan.obstacles.contains(where: { $0.reason == reason && $0.table == table.name }) else { return }
+    guard !plan.obstacles.contains(where: { $0.reason == reason && $0.table === table.name }) else { return }
     plan.obstacles.append(
       .init(table: table.name, state: state, reason: reason, remedy: remedy, consequence: advice))
   }

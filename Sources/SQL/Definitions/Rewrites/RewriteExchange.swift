@@ -58,13 +58,13 @@ struct RewriteExchange {
       return catalog.relation(named: name, in: schema) != nil || catalog.declaredType(named: name, in: schema) != nil
     }
     func claim(_ wanted: String, for oid: OID, in table: TableDescriptor) -> String {
-      guard editor.names.catalog.relation(oid)?.identity.name != wanted else { return wanted }
+      guard editor.names.catalog.relation(oid)?.identity.name !== wanted else { return wanted }
       func isUsed(_ name: String) -> Bool {
         seen.contains(.name(schema: table.schema, name)) || isTaken(name, in: table.schema)
       }
       let name =
         isUsed(wanted)
-        ? editor.chooseName(wanted, [], "new") { isUsed($0) || table.constraintNames.contains($0) } : wanted
+        ? editor.chooseName(wanted, [], "new") { isUsed($0) || table.constraintNames.contains(exactly: $0) } : wanted
       seen.insert(.name(schema: table.schema, name))
       claimed.append(.name(schema: table.schema, name))
       return name
@@ -134,8 +134,8 @@ struct RewriteExchange {
       new.referencedBy = old.referencedBy
       new.revision = old.revision &+ 1
       new.rewrite = nil
-      if new.storage != old.storage { try editor.retireStorage(of: old, isReplaced: true) }
-      if new.storage != old.storage, old.hasNamedStorage {
+      if new.storage !== old.storage { try editor.retireStorage(of: old, isReplaced: true) }
+      if new.storage !== old.storage, old.hasNamedStorage {
         try NamedStorageEditor(editor).replace(old, in: &new) { _ in }
         // The owner of named storage was in the access policy, so the new partitions could not copy it from the descriptor.
         for position in saved.indices where saved[position].partitionOf?.parent == new.oid {

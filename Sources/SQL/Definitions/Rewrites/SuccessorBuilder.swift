@@ -14,7 +14,7 @@ final class SuccessorBuilder {
   /// The stored tables that have been created.
   private(set) var storage: [String] = []
   /// The names that have been chosen. Never iterated.
-  private var names: Set<String> = []
+  private var names: Set<Name> = []
 
   init(_ editor: SchemaEditor, isTrial: Bool) {
     self.editor = editor
@@ -30,7 +30,8 @@ final class SuccessorBuilder {
     let catalog = editor.names.catalog
     let constraints = table.constraintNames
     func isTaken(_ name: String) -> Bool {
-      names.contains(name) || constraints.contains(name) || catalog.relation(named: name, in: table.schema) != nil
+      names.contains(Name(name)) || constraints.contains(exactly: name)
+        || catalog.relation(named: name, in: table.schema) != nil
         || catalog.declaredType(named: name, in: table.schema) != nil
     }
     let plain = editor.chooseName(stem, parts, label) { _ in false }
@@ -39,7 +40,7 @@ final class SuccessorBuilder {
     let name =
       needsWord
       ? editor.chooseName(plain, [], "new", isTaken: isTaken) : editor.chooseName(stem, parts, label, isTaken: isTaken)
-    names.insert(name)
+    names.insert(Name(name))
     return name
   }
 

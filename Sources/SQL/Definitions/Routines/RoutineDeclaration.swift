@@ -58,7 +58,7 @@ struct RoutineDeclaration {
     case .ofColumn(let table, let name):
       let relation = try names.relation(table)
       try session.access.authorize(names.usage(ofSchemaOf: relation, in: session.transaction.database))
-      guard let column = relation.columns.first(where: { $0.name == name }) else {
+      guard let column = relation.columns.first(where: { $0.name === name }) else {
         throw SQLError(.undefinedColumn, "column \"\(name)\" of relation \"\(table.name)\" does not exist")
       }
       return column.type
@@ -78,7 +78,7 @@ struct RoutineDeclaration {
     }
     // A pure input and a pure output may have the same name.
     for other in earlier where other.mode.isInput && mode.isInput || other.mode.isOutput && mode.isOutput {
-      guard let name = syntax.name, other.name == name else { continue }
+      guard let name = syntax.name, other.name === name else { continue }
       throw SQLError.invalidRoutine("parameter name \"\(name)\" used more than once")
     }
     if let value = syntax.defaultValue {
@@ -140,11 +140,11 @@ struct RoutineDeclaration {
       case .securityDefiner(let isDefiner): routine.isSecurityDefiner = isDefiner
       case .set(let name, let values):
         let setting = try setting(name, values)
-        let position = routine.settings.firstIndex { $0.name.asciiLowercased == name.asciiLowercased }
+        let position = routine.settings.firstIndex { $0.name.asciiLowercased === name.asciiLowercased }
         if let position { routine.settings[position] = setting } else { routine.settings.append(setting) }
       case .reset(let name):
         if let name { try session.access.checkCanSet(name) }
-        routine.settings.removeAll { name == nil || $0.name.asciiLowercased == name?.asciiLowercased }
+        routine.settings.removeAll { name == nil || $0.name.asciiLowercased === name?.asciiLowercased }
       case _ where routine.kind == .procedure:
         throw SQLError.invalidRoutine("invalid attribute in procedure definition")
       case .volatility(let volatility): routine.volatility = volatility
@@ -224,7 +224,7 @@ struct RoutineDeclaration {
     var reference = ViewDescriptor.Reference(
       location: change.table.location, oid: relation.identity.oid,
       columns: relation.columns.map { .init(id: $0.id, name: $0.name) }, hasAlias: change.alias != nil,
-      usedColumns: relation.columns.filter { usesAll || mentioned.contains($0.name) }.map { $0.id })
+      usedColumns: relation.columns.filter { usesAll || mentioned.contains(exactly: $0.name) }.map { $0.id })
     reference.use = .target
     return try targets(in: change.with) + [reference]
   }

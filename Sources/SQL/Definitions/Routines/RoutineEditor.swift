@@ -92,11 +92,11 @@ struct RoutineEditor {
     }
     guard old.kind == new.kind else { throw SQLError(.wrongObjectType, "cannot change routine kind") }
     guard old.result.oid == new.result.oid, old.returnsSet == new.returnsSet,
-      old.resultFields.elementsEqual(new.resultFields, by: { $0.name == $1.name && $0.type.oid == $1.type.oid })
+      old.resultFields.elementsEqual(new.resultFields, by: { $0.name === $1.name && $0.type.oid == $1.type.oid })
     else { throw invalid("cannot change return type of existing function") }
     let printer = DefinitionPrinter(editor.statement, names: editor.names)
     for (before, after) in zip(old.inputs, new.inputs) {
-      if let name = before.name, name != after.name {
+      if let name = before.name, name !== after.name {
         throw invalid("cannot change name of input parameter \"\(name)\"")
       }
       guard let oldDefault = before.defaultValue else { continue }
@@ -110,7 +110,7 @@ struct RoutineEditor {
     // Stored calls are bound again whenever they are used, so they also rely on the notation and on the name of the result.
     let keepsNotation =
       old.inputs.map { $0.mode == .variadic } == new.inputs.map { $0.mode == .variadic }
-      && old.outputs.map { $0.name } == new.outputs.map { $0.name }
+      && old.outputs.map { $0.name } === new.outputs.map { $0.name }
     guard keepsNotation || !catalog.stored.hasDependents(old.oid) else {
       throw SQLError.unsupported("changing the VARIADIC or OUT parameter of a function that other objects use")
     }
@@ -159,7 +159,7 @@ struct RoutineEditor {
   func checkRenaming(of column: ColumnDescriptor, in table: OID) throws {
     for routine in catalog.routines(using: table) {
       guard routine.references.contains(where: { $0.oid == table && $0.use == .target }),
-        Tokens.identifiers(in: routine.source).contains(column.name)
+        Tokens.identifiers(in: routine.source).contains(exactly: column.name)
       else { continue }
       throw SQLError.unsupported(
         "renaming a column of a table that the unquoted body of \(routine.signature) changes",
@@ -278,11 +278,11 @@ extension RoutineDescriptor: RestorableObject {
   func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
     for other in live.routines(named: name) where other.schema == schema && other.kind == kind {
       let acceptsSameCalls = parameters.elementsEqual(other.parameters) { old, new in
-        old.name == new.name && old.mode == new.mode && (old.defaultValue == nil || new.defaultValue != nil)
+        old.name === new.name && old.mode == new.mode && (old.defaultValue == nil || new.defaultValue != nil)
       }
       guard language == .c && other.language == .c || trusts(other) else { continue }
       guard acceptsSameCalls, returnsSet == other.returnsSet, types.elementsEqual(other.types, by: isSame),
-        volatility != .immutable || source == other.source && isStrict == other.isStrict
+        volatility != .immutable || source === other.source && isStrict == other.isStrict
       else { continue }
       return [(oid, other.oid)]
     }

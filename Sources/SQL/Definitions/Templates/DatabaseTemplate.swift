@@ -121,7 +121,7 @@ struct DatabaseTemplate {
     func copied(_ stored: String, of name: String, _ sharding: Sharding) throws -> String {
       // Named storage has no id, and no other storage has its table's OID as one.
       let id = StorageName.parse(stored)?.id ?? original.oid
-      let typed = stored == original.storage ? original.typedStorage : nil
+      let typed = stored === original.storage ? original.typedStorage : nil
       let nonce = editor.randomToken() + (typed == nil ? "" : StorageName.typedNonce)
       let new = StorageName.make(token: target.token ?? "", id: id, nonce: nonce, name: name)
       var description = typed?.description ?? KeyValueTable.description(name: new, group: target.colocationGroup)

@@ -21,7 +21,7 @@ struct TriggerEditor {
       }
     case .rename(let name, let relation, let newName):
       try update(name, on: relation) { triggers, position in
-        guard newName == name || !triggers.contains(where: { $0.name == newName }) else {
+        guard newName === name || !triggers.contains(where: { $0.name === newName }) else {
           throw Self.exists(newName, on: relation.name)
         }
         try updateCopies(of: triggers[position], on: relation, ifInherited: .featureNotSupported) { $0?.name = newName }
@@ -62,7 +62,7 @@ struct TriggerEditor {
       return try editor.skip(names.missingSchema(of: relationName) ?? names.missingRelation(relationName), if: ifExists)
     }
     var triggers = relation.triggers
-    guard let position = triggers.firstIndex(where: { $0.name == name }) else {
+    guard let position = triggers.firstIndex(where: { $0.name === name }) else {
       return try editor.skip(Self.missing(name, on: relationName.name), if: ifExists)
     }
     try change(&triggers, position)
@@ -87,7 +87,7 @@ struct TriggerEditor {
   func setMode(_ mode: TriggerMode, of selection: Syntax.TriggerSelection, on oid: OID, named: TableDescriptor) throws {
     var selected = named.triggers
     if case .named(let name) = selection {
-      selected.removeAll { $0.name != name }
+      selected.removeAll { $0.name !== name }
       guard !selected.isEmpty else { throw Self.missing(name, on: named.name) }
     }
     let names: [String] = selected.filter { oid == named.oid || $0.isForEachRow }.map { $0.name }
@@ -98,7 +98,7 @@ struct TriggerEditor {
       }
     }
     try editor.updateTable(oid) { table in
-      for (position, trigger) in table.triggers.enumerated() where names.contains(trigger.name) {
+      for (position, trigger) in table.triggers.enumerated() where names.contains(exactly: trigger.name) {
         table.triggers[position].mode = mode
       }
       if changesKeys { table.disabledForeignKeys = mode == .disabled ? foreignKeys(concerning: table) : nil }
@@ -127,7 +127,7 @@ struct TriggerEditor {
     }
     var trigger = try define(syntax, on: table)
     var triggers = table.triggers
-    if let position = triggers.firstIndex(where: { $0.name == syntax.name }) {
+    if let position = triggers.firstIndex(where: { $0.name === syntax.name }) {
       let old = triggers.remove(at: position)
       guard syntax.replaces, old.constraint == nil, old.inheritedFrom == nil else {
         throw Self.exists(syntax.name, on: table.name)
@@ -165,7 +165,9 @@ struct TriggerEditor {
       trigger.columns = positions.map { table.columns[$0].id }
     }
     guard let constraint = syntax.constraint else { return trigger }
-    guard !table.constraintNames.contains(syntax.name) else { throw ConstraintEditor.exists(syntax.name, in: table) }
+    guard !table.constraintNames.contains(exactly: syntax.name) else {
+      throw ConstraintEditor.exists(syntax.name, in: table)
+    }
     let referenced = try constraint.referencedTable.flatMap { try editor.lockTable($0, for: .privilege(.trigger)) }
     trigger.constraint = TriggerDescriptor.Constraint(
       oid: try editor.allocateOID(in: table.oid), name: syntax.name, isDeferrable: constraint.isDeferrable,
@@ -233,7 +235,7 @@ struct TriggerEditor {
         throw SQLError(.invalidObjectDefinition, "\(clause) cannot be specified multiple times")
       }
       if transition.isNew { trigger.newTable = transition.name } else { trigger.oldTable = transition.name }
-      guard trigger.oldTable != trigger.newTable else {
+      guard trigger.oldTable !== trigger.newTable else {
         throw SQLError(.invalidObjectDefinition, "OLD TABLE and NEW TABLE must have different names")
       }
     }

@@ -42,12 +42,12 @@ struct DomainEditor {
       let check = try add(constraint, to: &domain)
       if check.isValidated { try validate(check, of: domain, in: tables) }
     case .dropCheck(let name, let ifExists):
-      guard let position = domain.checks.firstIndex(where: { $0.name == name }) else {
+      guard let position = domain.checks.firstIndex(where: { $0.name === name }) else {
         return try editor.skip(Self.missing(name, in: domain), if: ifExists)
       }
       domain.checks.remove(at: position)
     case .validateCheck(let name):
-      guard let position = domain.checks.firstIndex(where: { $0.name == name }) else {
+      guard let position = domain.checks.firstIndex(where: { $0.name === name }) else {
         throw Self.missing(name, in: domain)
       }
       try validate(domain.checks[position], of: domain, in: tables)
@@ -69,11 +69,11 @@ struct DomainEditor {
     let own = table.constraintNames
     let schema = domain.schema
     func isTaken(_ name: String) -> Bool {
-      own.contains(name) || catalog.types(withConstraintNamed: name).contains { $0.schema == schema }
+      own.contains(exactly: name) || catalog.types(withConstraintNamed: name).contains { $0.schema == schema }
         || catalog.tables(withConstraintNamed: name).contains { $0.schema == schema }
     }
     let name = constraint.name ?? editor.chooseName(domain.name, [], "check", isTaken: isTaken)
-    guard !table.constraintNames.contains(name) else {
+    guard !table.constraintNames.contains(exactly: name) else {
       throw SQLError(.duplicateObject, "constraint \"\(name)\" for domain \"\(domain.name)\" already exists")
     }
     let binder = Binder(editor.statement, names: editor.names)

@@ -19,7 +19,7 @@ struct RangeEditor {
     let defaultName = Syntax.Name(
       schema: catalog.schema(range.schema)?.name, name: SQLType.multirangeName(for: range.name))
     var multirange = try types.makeDescriptor(syntax.multirange ?? defaultName, .multirange)
-    guard multirange.schema != range.schema || multirange.name != range.name else {
+    guard multirange.schema != range.schema || multirange.name !== range.name else {
       throw SQLError(.duplicateObject, "type \"\(range.name)\" already exists")
     }
     guard multirange.oid.isTemporary == range.oid.isTemporary else {

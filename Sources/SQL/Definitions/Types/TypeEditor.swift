@@ -157,7 +157,7 @@ struct TypeEditor {
 
   func dropAttribute(_ name: String, of oid: OID, ifExists: Bool, cascades: Bool) throws {
     var type = try lock(oid)
-    guard let position = type.columns.firstIndex(where: { $0.name == name }) else {
+    guard let position = type.columns.firstIndex(where: { $0.name === name }) else {
       return try editor.skip(
         SQLError(.undefinedColumn, "column \"\(name)\" of relation \"\(type.name)\" does not exist"), if: ifExists)
     }

@@ -49,7 +49,7 @@ struct TypedTables {
   func setType(_ name: Syntax.Name?, of oid: OID) throws {
     let type = try name.map(lockType)
     func matches(_ column: ColumnDescriptor, _ attribute: ColumnDescriptor) -> Bool {
-      guard column.name == attribute.name, column.type.oid == attribute.type.oid else { return false }
+      guard column.name === attribute.name, column.type.oid == attribute.type.oid else { return false }
       return column.modifier == attribute.modifier && column.collation == attribute.collation
     }
     try editor.updateTable(oid) { table in

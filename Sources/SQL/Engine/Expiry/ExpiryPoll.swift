@@ -76,7 +76,7 @@ package struct ExpiryPoll {
           guard !busy.contains(target), let index = table.expiryIndex(on: rule.column), let storage = index.storage
           else { continue }
           var progress = ExpiryProgress(name: name, role: role, rule: rule, indexStorage: storage)
-          if let earlier = known[target], earlier.rule == rule, earlier.indexStorage == storage {
+          if let earlier = known[target], earlier.rule == rule, earlier.indexStorage === storage {
             progress = earlier
           } else if let wait = rule.wait, wait.isRecent(at: time.microseconds) {
             progress.begin(wait, at: node.host.now)

@@ -129,7 +129,7 @@ package final class ExpiryWorker {
     try transaction.lockDescriptors([target.table])
     guard let table = transaction.stored.table(target.table),
       let rule = result.progress.rule, transaction.stored.expiryRules(of: table).contains(rule),
-      let index = table.expiryIndex(on: target.column), index.storage == result.progress.indexStorage
+      let index = table.expiryIndex(on: target.column), index.storage === result.progress.indexStorage
     else { throw TargetChanged() }
     let access = session.access
     let rights = TableOwners(of: table, in: transaction.stored)

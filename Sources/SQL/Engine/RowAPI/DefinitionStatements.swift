@@ -15,7 +15,7 @@ struct DefinitionStatements {
     }
 
     mutating func take(_ name: String) -> JSONValue? {
-      members.firstIndex { $0.name == name }.map { members.remove(at: $0).value }
+      members.firstIndex { $0.name === name }.map { members.remove(at: $0).value }
     }
 
     mutating func text(_ name: String) throws -> String? {

@@ -2,6 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLTypes
 import FSSchema
 import FSTables
 
@@ -155,10 +156,10 @@ struct FeedOpener {
     let retention = try call.node.readRetention()
     let directory = call.node.engine.directory
     func matches(_ table: Table) -> Bool {
-      table.name == storage && (lineage == nil || retention.lineage(of: table.id)?.rawValue == lineage)
+      table.name === storage && (lineage == nil || retention.lineage(of: table.id)?.rawValue == lineage)
     }
     if let table = storage.flatMap(directory.table(named:)), matches(table) { return table }
-    guard lineage != nil || storage ?? name != name else {
+    guard lineage != nil || storage ?? name !== name else {
       throw Rejection(.tableNotFound, "There is no table \(name). GET /v1/tables lists the tables.", table: name)
     }
     guard let table = directory.retained.last(where: matches) else { throw Problem.droppedChangesAreGone }
@@ -176,7 +177,7 @@ struct FeedOpener {
         let namesakes = try rows.filter { row in
           // Release 1.0 did not record the name.
           let json = Array(KeyValueTable.value(in: row.row))
-          return try json.isEmpty || DatabaseDescriptor(json: json).name == call.database.name
+          return try json.isEmpty || DatabaseDescriptor(json: json).name === call.database.name
         }
         guard !namesakes.isEmpty else { return }
         guard try storage.inspect(namesakes.map(\.key), .snapshot).allSatisfy({ $0.version ?? .zero <= cursor }) else {
@@ -200,7 +201,7 @@ struct FeedOpener {
     try transaction.storage.scan(catalog.retired, .never) { rows in
       for (row, state) in zip(rows, try transaction.storage.inspect(rows.map(\.key), .snapshot)) {
         let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row.row)))
-        guard retired.table.name == name, retired.schemaName == call.schemaName, let retiredAt = state.version,
+        guard retired.table.name === name, retired.schemaName === call.schemaName, let retiredAt = state.version,
           retiredAt > cursor
         else { continue }
         // One transaction can retire several stored tables. Only the one that it found has a committed claim.

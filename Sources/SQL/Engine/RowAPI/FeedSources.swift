@@ -70,7 +70,7 @@ final class FeedSources {
 
   private let call: RowCall
   /// By the name of the stored table. Never iterated.
-  private var sources: [String: FeedSource?] = [:]
+  private var sources: [Name: FeedSource?] = [:]
   /// For the stored tables whose names can be reused. Never iterated.
   private var namedSources: [TableID: FeedSource?] = [:]
   /// By `RetiredTable.lineage`. Never iterated.
@@ -219,7 +219,7 @@ final class FeedSources {
   }
 
   private func source(_ storage: String) throws -> FeedSource? {
-    if let known = sources[storage] { return known }
+    if let known = sources[Name(storage)] { return known }
     guard let id = StorageName.parse(storage)?.id, case let owner = try database(of: storage),
       let database = owner.descriptor
     else { return nil }
@@ -229,7 +229,7 @@ final class FeedSources {
       }
       return try currentSource(table, droppedAt: owner.droppedAt, transaction)
     }
-    sources[storage] = .some(source)
+    sources[Name(storage)] = .some(source)
     return source
   }
 
@@ -256,7 +256,7 @@ final class FeedSources {
     guard let row = state.row, let retiredAt = state.version else { return nil }
     call.node.leaveLane()
     let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
-    guard retired.table.storage == storage, !retired.table.columns.isEmpty else { return nil }
+    guard retired.table.storage === storage, !retired.table.columns.isEmpty else { return nil }
     let table = retired.resolvedTable
     // The table may have got another owner or schema since.
     let current = transaction.catalog.table(table.oid)

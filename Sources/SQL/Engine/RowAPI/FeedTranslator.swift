@@ -256,7 +256,7 @@ final class FeedTranslator {
       guard try isInUse(table, at: isSnapshot ? snapshot : change.timestamp),
         let database = try readableDatabase(of: table.name)
       else { return [] }
-      if let source = decoder?.source, let typed = source.table.typed, source.table.descriptor.storage == table.name,
+      if let source = decoder?.source, let typed = source.table.typed, source.table.descriptor.storage === table.name,
         source.scope == TableScope()
       {
         return unchanged(isSnapshot ? .row(change, typed.facade, time) : .change(change, typed.facade, time))
@@ -276,7 +276,7 @@ final class FeedTranslator {
   /// Returns false if the scope leaves out all events from the database of a stored table.
   private func mayShowDatabase(of storage: String) throws -> Bool {
     try followsOneTable || isUnscoped
-      || sources.database(of: storage).descriptor?.name ?? call.database.name == call.database.name
+      || sources.database(of: storage).descriptor?.name ?? call.database.name === call.database.name
   }
 
   private func inScope(_ changes: [SQLChange]) -> [FeedEvent] {
@@ -302,7 +302,7 @@ final class FeedTranslator {
   /// Returns the database of a stored table. If its definitions are gone, returns nil unless the feed would then skip a change.
   private func readableDatabase(of storage: String) throws -> DatabaseDescriptor? {
     let database = try sources.database(of: storage)
-    if case .removed(let name, _) = database, isUnscoped || name == call.database.name {
+    if case .removed(let name, _) = database, isUnscoped || name === call.database.name {
       throw Problem.cursorTooOld(because: name.map { "database \($0) was dropped" } ?? "a database was dropped")
     }
     return database.descriptor
@@ -379,7 +379,7 @@ final class FeedTranslator {
         return new.json == implicit && new.scope == TableScope() ? [] : [event(.alter, 1)].compactMap(\.self)
       }
       guard let old = described[0], let new = described[1],
-        old.table.storage == new.table.storage || new.table.copiedStorage?.keepsRows == true
+        old.table.storage === new.table.storage || new.table.copiedStorage?.keepsRows == true
       else {
         return [event(.drop, 0), event(.create, 1)].compactMap(\.self)
       }

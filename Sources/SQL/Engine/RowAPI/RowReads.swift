@@ -497,7 +497,7 @@ struct RowReads {
   /// Returns nil for the primary key.
   private static func secondaryIndex(_ name: String, of table: TableDescriptor) throws -> IndexDescriptor? {
     let usable = table.allIndexes.filter { $0.method == .btree && $0.isValid }
-    guard let index = usable.first(where: { $0.name == name }) else {
+    guard let index = usable.first(where: { $0.name === name }) else {
       throw Rejection(
         .invalidArgument,
         "Table \(table.name) has no ordered index \(name). It has: \(usable.map(\.name).joined(separator: ", ")).")

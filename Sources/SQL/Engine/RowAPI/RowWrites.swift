@@ -148,7 +148,7 @@ struct RowWrites {
   private func lockTables(_ transaction: SQLTransaction, noteFirst: (inout Step) throws -> Void) throws -> (
     [Step], RowPermit
   ) {
-    let names = items.count == 1 ? [items[0].table] : Set(items.map(\.table)).sorted()
+    let names = items.count == 1 ? [items[0].table] : Set(items.map { Name($0.table) }).sorted().map { $0.text }
     var authorized = transaction.stored
     var permit = try RowPermit.forWriting(call)
     if !operation.isComputedWrite, !permit.isRestricted { try call.requireSQL(among: names) }

@@ -24,7 +24,7 @@ struct TableDefinitions {
     session.leaveLane()
     let reply = try committing { try run(call.request.operation) }
     if case .dropTable(let name) = call.request.operation,
-      session.node.directory.retained.contains(where: { $0.name == name })
+      session.node.directory.retained.contains(where: { $0.name === name })
     {
       call.awaitRemoval(ofStorage: name)
     }

@@ -158,7 +158,7 @@ struct TypedDescription {
     for position in table.columns.indices { description.columns[position].name = table.columns[position].name }
     renamed = description
     let pairs = Array(zip(table.columns, TableDescriptor(implicit: storage, context).columns))
-    hasStoredDefault = pairs.map { $0.defaultValue?.text == $1.defaultValue?.text }
+    hasStoredDefault = pairs.map { $0.defaultValue?.text === $1.defaultValue?.text }
     let hasStoredColumns = !hasStoredDefault.contains(false) && pairs.allSatisfy { $0.isNotNull == $1.isNotNull }
     // Clients parse a complete description like that of a new table, which cannot have a reserved name.
     isComplete = hasStoredColumns && table.indexes.isEmpty && !Name(table.name).isReserved

@@ -69,7 +69,9 @@ struct WatchedKeys {
     while level.isPartitioned {
       let map = try source.catalog.partitionMap(of: level.oid)
       try map.checkCollators()
-      let positions = map.key.columns.compactMap { $0.id == 0 ? nil : names.firstIndex(of: level.column($0.id).name) }
+      let positions = map.key.columns.compactMap {
+        $0.id == 0 ? nil : names.firstIndex(exactly: level.column($0.id).name)
+      }
       guard positions.count == map.key.columns.count, let position = map.position(of: positions.map { key[$0] }),
         let partition = source.catalog.table(map.partitions[position].oid)
       else { return nil }

@@ -107,7 +107,7 @@ extension Deparser {
   /// The catalog has the OID of a user's operator in place of its schema.
   func symbol(of operation: AddOnDescriptor) -> String {
     let name = isStored ? "\"\(operation.oid)\".\(operation.name)" : context.cachedNames.symbol(of: operation)
-    return name == operation.name ? name : "OPERATOR(\(name))"
+    return name === operation.name ? name : "OPERATOR(\(name))"
   }
 
   /// Returns an operator's symbol, with its schema if PostgreSQL would need that.

@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 // Array constructors, subscripts, and assignments to the parts of values.
 
@@ -179,8 +180,8 @@ struct InsertTargets {
     written = names
     self.paths = paths
     columns = paths.isEmpty ? names : []
-    var partial: Set<String> = []
-    for (name, path) in zip(names, paths) where path.isEmpty || partial.insert(name.name).inserted {
+    var partial: Set<Name> = []
+    for (name, path) in zip(names, paths) where path.isEmpty || partial.insert(Name(name.name)).inserted {
       columns.append(name)
     }
   }
@@ -198,7 +199,7 @@ struct InsertTargets {
     return try columns.map { (name: Syntax.Name) -> Expression? in
       let column = table.columns[try table.position(of: name)]
       var whole = Expression(.null, type: column.type, modifier: column.modifier)
-      for index in written.indices where written[index].name == name.name {
+      for index in written.indices where written[index].name === name.name {
         guard !paths[index].isEmpty else { return values[index] }
         whole = try binder.assign(values[index], to: paths[index], of: whole, named: name.name, in: scope)
       }

@@ -286,7 +286,7 @@ extension Binder {
   }
 
   private func namedWindow(_ name: String, in level: Scope.Level) throws -> Syntax.Window {
-    guard let window = level.namedWindows.first(where: { $0.name == name }) else {
+    guard let window = level.namedWindows.first(where: { $0.name === name }) else {
       throw SQLError(.undefinedObject, "window \"\(name)\" does not exist")
     }
     return window

@@ -91,7 +91,7 @@ extension Binder {
     // In a view of release 1.0, a name can mean a table although a later query of WITH RECURSIVE has that name.
     let isRelation = name.schema != nil || view?.references.contains { $0.location == name.location } == true
     for owner in scope.chain where !isRelation {
-      guard let query = owner.queries.first(where: { $0.name == name.name }) else { continue }
+      guard let query = owner.queries.first(where: { $0.name === name.name }) else { continue }
       guard !query.isIncomplete || query === owner.currentQuery else {
         throw SQLError.unsupported("mutual recursion between queries of WITH", at: name.location)
       }
@@ -265,7 +265,7 @@ extension Binder {
         construct: "JOIN/ON")
     case .using(let names): (conditions, visible) = try merge(names, left.visible, right.visible, kind: join.kind)
     case .natural:
-      let common = left.visible.map(\.name).filter { name in right.visible.contains { $0.name == name } }
+      let common = left.visible.map(\.name).filter { name in right.visible.contains { $0.name === name } }
       (conditions, visible) = try merge(common, left.visible, right.visible, kind: join.kind)
     }
     if keepsLeft { makeNullable(&right, depth: scope.depth) }
@@ -314,7 +314,7 @@ extension Binder {
         security.columns.note(value)
         return value
       }
-      guard !merged.contains(where: { $0.name == name }) else {
+      guard !merged.contains(where: { $0.name === name }) else {
         throw SQLError(.duplicateColumn, "column name \"\(name)\" appears more than once in USING clause")
       }
       let (values, type, modifier) = try unify(pair, in: "JOIN/USING")
@@ -323,6 +323,6 @@ extension Binder {
         kind == .full ? Expression(.coalesce, values, type: type, modifier: modifier) : values[kind == .right ? 1 : 0]
       merged.append(Output(name: name, value: value))
     }
-    return (conditions, merged + (left + right).filter { !names.contains($0.name) })
+    return (conditions, merged + (left + right).filter { !names.contains(exactly: $0.name) })
   }
 }

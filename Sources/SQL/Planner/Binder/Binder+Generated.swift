@@ -93,7 +93,7 @@ extension ColumnDescriptor {
 extension TableDescriptor {
   /// Returns the columns that COPY transfers: the named ones, or all that are not generated. Throws 42P10.
   package func copiedColumns(_ names: [Syntax.Name]) throws -> [Syntax.Name] {
-    for column in columns where column.generation != nil && names.contains(where: { $0.name == column.name }) {
+    for column in columns where column.generation != nil && names.contains(where: { $0.name === column.name }) {
       throw SQLError(
         .invalidColumnReference, "column \"\(column.name)\" is a generated column",
         detail: "Generated columns cannot be used in COPY.")

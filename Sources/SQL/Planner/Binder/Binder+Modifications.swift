@@ -350,8 +350,8 @@ extension Binder {
     let table = scan.table
     let unique = scan.indexes.map(\.index).filter { $0.isUnique || $0.conflicts != nil }
     if let name = syntax.constraint {
-      guard let index = unique.first(where: { $0.name == name && $0.constraint != nil }) else {
-        guard table.constraintNames.contains(name) else {
+      guard let index = unique.first(where: { $0.name === name && $0.constraint != nil }) else {
+        guard table.constraintNames.contains(exactly: name) else {
           throw SQLError(.undefinedObject, "constraint \"\(name)\" for table \"\(table.name)\" does not exist")
         }
         guard purpose == .execution else { return [] }

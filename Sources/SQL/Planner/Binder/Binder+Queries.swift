@@ -118,7 +118,7 @@ extension Binder {
     var queries: [Scope.NamedQuery] = []
     for syntax in with.tables {
       let alias = syntax.alias
-      guard !queries.contains(where: { $0.name == alias.name }) else {
+      guard !queries.contains(where: { $0.name === alias.name }) else {
         throw SQLError(
           .duplicateAlias, "WITH query name \"\(alias.name)\" specified more than once", at: syntax.location)
       }

@@ -67,12 +67,12 @@ extension Binder {
   /// Finds a field of a record. A stored expression has the field's id in place of its name, and other definitions have the name
   /// that it had when they were created.
   func position(ofField name: String, in fields: [Field], of type: SQLType) -> Int? {
-    guard type.isComposite else { return fields.firstIndex { $0.name == name } }
+    guard type.isComposite else { return fields.firstIndex { $0.name === name } }
     if isBindingStored { return fields.firstIndex { String($0.id) == name } }
     guard let stored = view?.resolution?.fields(of: type) else {
       activeRecorder?.note(fieldsOf: type)
-      return fields.firstIndex { $0.name == name }
+      return fields.firstIndex { $0.name === name }
     }
-    return stored.first { $0.name == name }.flatMap { old in fields.firstIndex { $0.id == old.id } }
+    return stored.first { $0.name === name }.flatMap { old in fields.firstIndex { $0.id == old.id } }
   }
 }

@@ -236,7 +236,8 @@ extension Binder {
       }
       guard reference.oid >= TableDescriptor.firstImplicitOID else { return names.catalog.relation(reference.oid) }
       guard let storage = names.catalog.directory?.table(named: name.name),
-        storage.description.columns.elementsEqual(reference.columns ?? [], by: { $0.id == $1.id && $0.name == $1.name })
+        storage.description.columns.elementsEqual(
+          reference.columns ?? [], by: { $0.id == $1.id && $0.name === $1.name })
       else { return nil }
       return names.catalog.table(storedIn: storage).map(Relation.table)
     }

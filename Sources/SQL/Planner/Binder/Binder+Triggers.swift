@@ -104,7 +104,7 @@ extension Binder {
   // MARK: - Transition tables
 
   func transitionTable(named name: Syntax.Name) -> TransitionTable? {
-    name.schema == nil && view == nil ? transitionTables.first { $0.name == name.name } : nil
+    name.schema == nil && view == nil ? transitionTables.first { $0.name === name.name } : nil
   }
 
   /// A transition table is read like a set-returning function, which finds the rows of the running trigger.

@@ -39,7 +39,7 @@ struct RowTypeConversion {
     // A definition must remain readable after the table has lost its type, or has been detached.
     guard binder.isInDefinition || targets(of: value.type).contains(type) else { return nil }
     let positions: [Int] = wanted.compactMap { field in
-      fields.firstIndex { $0.name == field.name && $0.type == field.type }
+      fields.firstIndex { $0.name === field.name && $0.type == field.type }
     }
     guard positions.count == wanted.count else { return nil }
     if positions.elementsEqual(fields.indices) { return Expression(.cast(isExplicit: false), [value], type: type) }

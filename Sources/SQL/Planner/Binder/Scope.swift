@@ -99,7 +99,7 @@ package final class Scope {
     /// Returns the strongest lock that the query takes on an item in FROM.
     func lock(for alias: String) -> RowLock? {
       guard !locking.isEmpty else { return nil }
-      let clauses = locking.filter { $0.tables.isEmpty || $0.tables.contains { $0.name == alias } }
+      let clauses = locking.filter { $0.tables.isEmpty || $0.tables.contains { $0.name === alias } }
       guard let strength = clauses.map({ $0.lock.strength }).max() else { return nil }
       return RowLock(strength: strength, waiting: clauses.map { $0.lock.waiting }.max() ?? .waits)
     }
@@ -150,7 +150,7 @@ package final class Scope {
     for scope in chain {
       var match: Int?
       for position in scope.ranges.indices
-      where scope.ranges[position].alias == alias && (schema == nil || scope.ranges[position].schema == schema) {
+      where scope.ranges[position].alias === alias && (schema == nil || scope.ranges[position].schema === schema) {
         guard match == nil else {
           throw SQLError(.ambiguousAlias, "table reference \"\(alias ?? "")\" is ambiguous", at: location)
         }
@@ -173,7 +173,7 @@ package final class Scope {
   /// Throws 42702 if several columns have the name.
   static func find(_ name: String, in columns: [Output], at location: Int) throws -> Expression? {
     var match: Int?
-    for position in columns.indices where columns[position].name == name {
+    for position in columns.indices where columns[position].name === name {
       guard match == nil else {
         throw SQLError(.ambiguousColumn, "column reference \"\(name)\" is ambiguous", at: location)
       }
@@ -188,7 +188,7 @@ package final class Scope {
     for range in second
     where !range.alias.isEmpty
       && first.contains(where: {
-        $0.alias == range.alias && ($0.schema == nil || range.schema == nil || $0.schema == range.schema)
+        $0.alias === range.alias && ($0.schema == nil || range.schema == nil || $0.schema === range.schema)
       })
     {
       throw SQLError(.duplicateAlias, "table name \"\(range.alias)\" specified more than once")

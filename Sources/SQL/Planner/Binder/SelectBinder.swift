@@ -25,7 +25,7 @@ struct SelectBinder {
     let source = try binder.bind(select.from, in: scope)
     scope.add(source?.ranges ?? [], visible: source?.visible ?? [])
     for window in select.windows {
-      guard !scope.level.namedWindows.contains(where: { $0.name == window.name }) else {
+      guard !scope.level.namedWindows.contains(where: { $0.name === window.name }) else {
         throw SQLError(.windowingError, "window \"\(window.name ?? "")\" is already defined", at: window.location)
       }
       scope.level.namedWindows.append(try binder.extend(window, in: scope.level))
@@ -106,7 +106,7 @@ struct SelectBinder {
   private func output(for syntax: Syntax.Expression, in clause: String) throws -> Int? {
     switch syntax.kind {
     case .column(let parts) where parts.count == 1:
-      let matches = items[..<outputCount].indices.filter { items[$0].name == parts[0] }
+      let matches = items[..<outputCount].indices.filter { items[$0].name === parts[0] }
       guard matches.allSatisfy({ items[$0].value == items[matches[0]].value }) else {
         throw SQLError(.ambiguousColumn, "\(clause) \"\(parts[0])\" is ambiguous", at: syntax.location)
       }
@@ -166,7 +166,7 @@ struct SelectBinder {
   /// In GROUP BY, a column of the input hides an output of the same name.
   private mutating func groupKey(_ syntax: Syntax.Expression) throws -> GroupingSets.Key {
     var isInput = false
-    if case .column(let parts) = syntax.kind { isInput = scope.visible.contains { [$0.name] == parts } }
+    if case .column(let parts) = syntax.kind { isInput = scope.visible.contains { [$0.name] === parts } }
     guard !isInput, let position = try output(for: syntax, in: "GROUP BY") else {
       return .init(value: try binder.comparable(binder.bind(syntax, in: scope, clause: .groupBy)))
     }
@@ -279,7 +279,7 @@ struct SelectBinder {
   }
 
   private mutating func addLocks(_ inner: SubqueryLocks, _ joins: JoinRecheck, recheck: [Expression]) throws {
-    for name in query.locking.flatMap(\.tables) where !scope.ranges.contains(where: { $0.alias == name.name }) {
+    for name in query.locking.flatMap(\.tables) where !scope.ranges.contains(where: { $0.alias === name.name }) {
       throw SQLError(
         .undefinedTable, "relation \"\(name.name)\" in FOR UPDATE clause not found in FROM clause", at: name.location)
     }

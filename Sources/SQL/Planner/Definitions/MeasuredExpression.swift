@@ -21,7 +21,7 @@ package struct MeasuredExpression {
       stored += index.columns.compactMap { $0.expression }
     }
     var found: [MeasuredExpression] = []
-    for expression in stored.prefix(countMax) where !found.contains(where: { $0.text == expression.text }) {
+    for expression in stored.prefix(countMax) where !found.contains(where: { $0.text === expression.text }) {
       let folder = ConstantFolder(binder.context, charging: MemoryReservation(binder.context.memory))
       guard let value = try? folder.fold(binder.bind(expression, in: table, columns: columns)), value.isMeasurable
       else { continue }

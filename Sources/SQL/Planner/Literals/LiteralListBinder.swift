@@ -178,8 +178,8 @@ extension Syntax.Expression {
   fileprivate func hasSameCasts(as other: Syntax.Expression) -> Bool {
     switch (kind, other.kind) {
     case (.cast(let operand, let type), .cast(let otherOperand, let otherType)):
-      type.name.name.utf8.elementsEqual(otherType.name.name.utf8) && type.name.schema == otherType.name.schema
-        && type.name.catalog == otherType.name.catalog && type.modifiers == otherType.modifiers
+      type.name.name.utf8.elementsEqual(otherType.name.name.utf8) && type.name.schema === otherType.name.schema
+        && type.name.catalog === otherType.name.catalog && type.modifiers == otherType.modifiers
         && type.isArray == otherType.isArray && type.invalidModifier == otherType.invalidModifier
         && operand.hasSameCasts(as: otherOperand)
     case (.cast, _), (_, .cast): false

@@ -46,7 +46,7 @@ struct MergeBinder {
     if !target.isThroughView { target.scan.partitions?.applyOnly(of: syntax.table) }
     guard let source = try binder.bind(syntax.from, in: scope) else { preconditionFailure("MERGE has a source") }
     let alias = target.source.ranges[0].alias
-    guard !source.ranges.contains(where: { $0.alias == alias }) else {
+    guard !source.ranges.contains(where: { $0.alias === alias }) else {
       throw SQLError(.duplicateAlias, "name \"\(alias)\" is used for both the target and the source of MERGE")
     }
     self.binder = binder

@@ -49,7 +49,7 @@ package struct MirrorRules {
     var changed: Set<UInt16> = []
     for (column, position) in zip(first.columns, try source.positions(ofColumnsOf: first)) {
       var conversion: Expression?
-      if let stored = target.conversions.first(where: { $0.column == column.name })?.value {
+      if let stored = target.conversions.first(where: { $0.column === column.name })?.value {
         conversion = try binder.assign(stored: binder.bind(stored, in: source, columns: sourceIDs), to: column)
       }
       if conversion != nil || column.collation != source.columns[position].collation { changed.insert(column.id) }
@@ -103,7 +103,7 @@ extension MirrorRules.Destination {
     changedConflictIndexes = table.indexes.compactMap { (index: IndexDescriptor) -> OID? in
       guard index.conflicts != nil else { return nil }
       let names: [String] = index.usedColumns.map { table.column($0).name }
-      return enforced.contains(names) && changed.isDisjoint(with: index.usedColumns) ? nil : index.oid
+      return enforced.contains(where: { $0 === names }) && changed.isDisjoint(with: index.usedColumns) ? nil : index.oid
     }
   }
 }

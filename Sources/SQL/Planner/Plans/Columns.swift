@@ -22,6 +22,11 @@ package struct ResultColumn: Equatable, Sendable {
     self.column = column
     self.collation = collation
   }
+
+  package static func == (a: Self, b: Self) -> Bool {
+    a.name === b.name && a.type == b.type && a.modifier == b.modifier && a.table == b.table && a.column == b.column
+      && a.collation == b.collation
+  }
 }
 
 package struct ColumnInfo {

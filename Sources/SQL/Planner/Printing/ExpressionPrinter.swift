@@ -63,7 +63,7 @@ struct ExpressionPrinter {
     case .field(let record, let name?):
       guard case .row = record.kind else { return nil }
       let row = try bind(record)
-      return row.recordFields.contains { $0.name == name } ? try field(named: name, ofConstructor: row) : nil
+      return row.recordFields.contains { $0.name === name } ? try field(named: name, ofConstructor: row) : nil
     case .grouping(let keys):
       return placeholder("GROUPING(\(try printer.list(keys.map(bind))))", .call, like: Expression(.null, type: .int4))
     case .exists(let query):
@@ -98,7 +98,7 @@ struct ExpressionPrinter {
     guard case .parameter(let number) = node.operation, let routine = printer.routine else { return nil }
     let position = binder.variables[number].slot
     let qualifier = surroundings.rangeNames.isEmpty ? "" : Quoting.identifier(routine.name) + "."
-    let name = surroundings.rangeNames.contains(routine.name) ? nil : routine.inputs[position].name
+    let name = surroundings.rangeNames.contains(exactly: routine.name) ? nil : routine.inputs[position].name
     return placeholder(name.map { qualifier + Quoting.identifier($0) } ?? "$\(position + 1)", .call, like: node)
   }
 

@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// A column of an item in FROM. A join without an alias shares the columns of its inputs, except for those that USING merges.
 final class FromColumn {
@@ -81,7 +82,7 @@ final class FromItem {
     writtenName = alias?.name ?? writtenName
     guard let preferred = alias?.name ?? relation?.current.identity.name ?? writtenName else { return }
     let unique = FromNames.unique(
-      preferred.isEmpty ? Self.unnamedSubquery : preferred, among: Set(surroundings.rangeNames))
+      preferred.isEmpty ? Self.unnamedSubquery : preferred, among: Set(surroundings.rangeNames.map(Name.init)))
     surroundings.rangeNames.append(unique)
     name = unique
   }
@@ -104,7 +105,7 @@ final class FromItem {
 struct FromNames {
   private let areGlobal: Bool
   /// Never iterated.
-  private var globalNames: Set<String> = []
+  private var globalNames: Set<Name> = []
 
   static func assign(to items: [FromItem]) {
     func hasUnqualified(_ item: FromItem) -> Bool {
@@ -116,10 +117,10 @@ struct FromNames {
   }
 
   /// Appends `_1`, `_2` and so on if the name is taken.
-  static func unique(_ name: String, among taken: Set<String>) -> String {
+  static func unique(_ name: String, among taken: Set<Name>) -> String {
     var candidate = name
     var number = 0
-    while taken.contains(candidate) {
+    while taken.contains(Name(candidate)) {
       number += 1
       let suffix = "_\(number)"
       candidate = name.truncated(toBytes: 63 - suffix.utf8.count) + suffix
@@ -128,25 +129,25 @@ struct FromNames {
   }
 
   /// Works from the top down, because an outer join dictates the names of the columns that it merges.
-  private mutating func assignMerged(of item: FromItem, reserved: Set<String>) {
-    var taken = reserved.union(globalNames).union(item.columns.compactMap { $0.assignedName })
+  private mutating func assignMerged(of item: FromItem, reserved: Set<Name>) {
+    var taken = reserved.union(globalNames).union(item.columns.compactMap { $0.assignedName.map(Name.init) })
     for column in item.merged {
       let name = column.assignedName ?? Self.unique(column.name, among: taken)
       for same in [column] + column.inputs { same.assignedName = name }
-      taken.insert(name)
-      if areGlobal { globalNames.insert(name) }
+      taken.insert(Name(name))
+      if areGlobal { globalNames.insert(Name(name)) }
     }
-    for input in item.inputs { assignMerged(of: input, reserved: reserved.union(item.merged.map { $0.name })) }
+    for input in item.inputs { assignMerged(of: input, reserved: reserved.union(item.merged.map { Name($0.name) })) }
   }
 
   /// Works from the bottom up, because a join's columns are named after those of its inputs. Older columns have the first choice.
-  private func assignOthers(of item: FromItem, reserved: Set<String>) {
-    for input in item.inputs { assignOthers(of: input, reserved: reserved.union(item.merged.map { $0.name })) }
-    var taken = reserved.union(item.columns.compactMap { $0.assignedName })
+  private func assignOthers(of item: FromItem, reserved: Set<Name>) {
+    for input in item.inputs { assignOthers(of: input, reserved: reserved.union(item.merged.map { Name($0.name) })) }
+    var taken = reserved.union(item.columns.compactMap { $0.assignedName.map(Name.init) })
     let known = Set(item.visible.map { $0.column.number })
     for column in item.columns.filter({ known.contains($0.number) }) + item.columns where column.assignedName == nil {
       column.assignedName = Self.unique(column.name, among: taken)
-      taken.insert(column.name)
+      taken.insert(Name(column.name))
     }
   }
 }

@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// Gives the items of a FROM clause their columns, and prints them.
 struct FromPrinter {
@@ -83,13 +84,13 @@ struct FromPrinter {
   private func bindTable(_ item: FromItem, _ name: Syntax.Name) throws {
     let withQueries = expressions.surroundings.withQueries
     guard let (relation, reference) = item.relation else {
-      guard let query = withQueries.last(where: { $0.name == name.name }) else { throw SQLError.invalidCatalog }
+      guard let query = withQueries.last(where: { $0.name === name.name }) else { throw SQLError.invalidCatalog }
       item.text = Quoting.identifier(name.name)
       try addColumns(query.columns() + query.addedOutputs, to: item)
       scope.level.carriedColumns += item.columns.suffix(query.addedOutputs.count).compactMap { $0.value.column }
       return addRange(to: item)
     }
-    let isHidden = withQueries.contains { $0.name == relation.identity.name }
+    let isHidden = withQueries.contains { $0.name === relation.identity.name }
     // A dump loads a distributed table as an ordinary partitioned one, in which ONLY would find no rows.
     let catalog = printer.binder.names.catalog.stored
     let isOnly: Bool = relation.asTable.map { catalog.excludesChildren(of: $0, named: name) } ?? name.isOnly
@@ -183,14 +184,16 @@ struct FromPrinter {
         condition, as: .bool)
       item.text = printer.isPretty ? " ON \(text)" : " ON (\(text))"
     case .using(let listed): names = listed
-    case .natural: names = left.visible.map { $0.name }.filter { name in right.visible.contains { $0.name == name } }
+    case .natural: names = left.visible.map { $0.name }.filter { name in right.visible.contains { $0.name === name } }
     }
     for name in names { try merge(name, in: item, kind: join.kind) }
     if !names.isEmpty {
       item.text = " USING (\(item.merged.map { TextLayout.column($0.number) }.joined(separator: ", ")))"
     }
     if let alias = join.usingAlias {
-      item.text += " AS " + Quoting.identifier(FromNames.unique(alias, among: Set(expressions.surroundings.rangeNames)))
+      item.text +=
+        " AS "
+        + Quoting.identifier(FromNames.unique(alias, among: Set(expressions.surroundings.rangeNames.map(Name.init))))
       item.ranges.append(Scope.Range(alias: alias, columns: item.outputs))
     }
     let consumed = Set(item.merged.flatMap { $0.inputs }.map { $0.number })
@@ -202,7 +205,7 @@ struct FromPrinter {
       }
       item.columns.append(copies[column.number] ?? column)
     }
-    for (name, column) in left.visible + right.visible where !names.contains(name) {
+    for (name, column) in left.visible + right.visible where !names.contains(exactly: name) {
       item.visible.append((name, copies[column.number] ?? column))
     }
     if item.name != nil { addRange(to: item) }
@@ -210,7 +213,7 @@ struct FromPrinter {
 
   /// Adds a column of USING. If it always has the value of one input, references to it are printed as that input.
   private func merge(_ name: String, in item: FromItem, kind: JoinKind) throws {
-    let pair: [FromColumn] = item.inputs.compactMap { input in input.visible.first { $0.name == name }?.column }
+    let pair: [FromColumn] = item.inputs.compactMap { input in input.visible.first { $0.name === name }?.column }
     guard pair.count == 2 else { throw SQLError.invalidCatalog }
     let (values, type, modifier) = try printer.binder.unify(pair.map { $0.value }, in: "JOIN/USING")
     let column = printer.newColumn(
@@ -252,11 +255,11 @@ struct FromPrinter {
 
   private func alias(of item: FromItem, after separator: String) -> String {
     guard let name = item.name else { return "" }
-    var listsColumns = item.columns.contains { $0.name != $0.defaultName }
+    var listsColumns = item.columns.contains { $0.name !== $0.defaultName }
     if item.relation == nil, item.alias?.columns.isEmpty == false { listsColumns = true }
     if case .functions = item.syntax { listsColumns = !item.columns.isEmpty }
     guard listsColumns else {
-      let isImplied = item.alias == nil && name == item.relation?.current.identity.name ?? item.writtenName
+      let isImplied = item.alias == nil && name === item.relation?.current.identity.name ?? item.writtenName
       return isImplied ? "" : separator + Quoting.identifier(name)
     }
     var columns: [String] = item.columns.map { Quoting.identifier($0.name) }

@@ -60,7 +60,7 @@ struct ModificationPrinter {
       scope.add(sides.flatMap { $0.ranges }, visible: sides.flatMap { $0.outputs })
     }
     let versions = ["old", "new"].map { range(named: $0, in: scope) }
-    scope.rowVersion = { name in versions.first { $0.alias == name } }
+    scope.rowVersion = { name in versions.first { $0.alias === name } }
     return scope
   }
 
@@ -88,7 +88,7 @@ struct ModificationPrinter {
       try value.map { try expressions.text($0, as: nil) } ?? ""
     }
     var text = Quoting.identifier(name)
-    let columnType: SQLType? = target.visible.first { $0.name == name }?.column.value.type
+    let columnType: SQLType? = target.visible.first { $0.name === name }?.column.value.type
     var type = columnType
     for step in path {
       if case .field(let written?) = step {

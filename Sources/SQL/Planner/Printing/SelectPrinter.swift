@@ -119,7 +119,7 @@ struct SelectPrinter {
   /// Returns the position of the output that a plain name or a number refers to.
   private func position(of syntax: Syntax.Expression, in outputs: [Output]) -> Int? {
     switch syntax.kind {
-    case .column(let parts): outputs.firstIndex { [$0.name] == parts }
+    case .column(let parts): outputs.firstIndex { [$0.name] === parts }
     case .number(let text): outputs.indices.first { $0 + 1 == Int(text) }
     default: nil
     }
@@ -132,7 +132,7 @@ struct SelectPrinter {
     let value = outputs[position].value
     // The binder does not recognize a repeated subquery as the same expression, and an output can hide an unqualified column.
     let mayBeHidden =
-      printer.column(of: value).map { $0.isUnqualified && $0.name != names(of: outputs)[position] } ?? false
+      printer.column(of: value).map { $0.isUnqualified && $0.name !== names(of: outputs)[position] } ?? false
     return mayBeHidden || printer.deparser.hasSubquery(value) ? String(position + 1) : try expressions.key(value)
   }
 
@@ -145,7 +145,7 @@ struct SelectPrinter {
       guard case .groupingSet(let kind, let members) = item.kind else {
         // In GROUP BY, a column of the input hides an output of the same name.
         var isInput = false
-        if case .column(let parts) = item.kind { isInput = expressions.scope.visible.contains { [$0.name] == parts } }
+        if case .column(let parts) = item.kind { isInput = expressions.scope.visible.contains { [$0.name] === parts } }
         let key = try sortKey(item, isInput ? [] : outputs, expressions)
         return parent == .sets ? "(\(key))" : key
       }
@@ -171,7 +171,7 @@ struct SelectPrinter {
     }
     let lists: [String] = try rows.map { "(\(try printer.list($0.map { $0.unexpandable }, separator: ",")))" }
     var text = "VALUES " + lists.joined(separator: ", ")
-    let range: String? = names(of: outputs) == outputs.map({ $0.name }) ? nil : "*VALUES*"
+    let range: String? = names(of: outputs) === outputs.map({ $0.name }) ? nil : "*VALUES*"
     for (position, output) in outputs.enumerated() {
       outputs[position].value =
         printer.newColumn(named: output.name, of: range, like: output.value, in: expressions.scope).value
@@ -243,7 +243,7 @@ struct SelectPrinter {
   private func locks(_ clauses: [Syntax.Locking], _ items: [FromItem]) -> String {
     var text = ""
     for item in items.flatMap({ $0.leaves }) where item.isLockable {
-      let locks: [RowLock] = clauses.filter { $0.tables.isEmpty || $0.tables.contains { $0.name == item.writtenName } }
+      let locks: [RowLock] = clauses.filter { $0.tables.isEmpty || $0.tables.contains { $0.name === item.writtenName } }
         .map { $0.lock }
       guard let strength = locks.map({ $0.strength }).max(), let waiting = locks.map({ $0.waiting }).max() else {
         continue

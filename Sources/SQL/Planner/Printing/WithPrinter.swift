@@ -46,7 +46,7 @@ struct WithPrinter {
       }
       query.outputs = try Binder.rename(typed, syntax.alias)
       guard let search = syntax.search, search.isBreadthFirst else { return }
-      let keys: [Output] = search.columns.compactMap { name in query.outputs.first { $0.name == name } }
+      let keys: [Output] = search.columns.compactMap { name in query.outputs.first { $0.name === name } }
       query.addedOutputs[0].value.fields = [Field("*DEPTH*", .int8)] + keys.map { Field($0.name, $0.value.type) }
     }
     var select = SelectPrinter(printer, surroundings, in: scope, labels: .visible)

@@ -50,8 +50,8 @@ struct TraversalColumns {
       added.append(search.isBreadthFirst ? row : try path(of: row))
     }
     if let cycle = syntax.cycle { added += [marks[1], try path(of: row(cycle.columns, of: result))] }
-    for (position, name) in addedNames.enumerated() where names.contains(name) || addedNames[..<position].contains(name)
-    {
+    for (position, name) in addedNames.enumerated()
+    where names.contains(exactly: name) || addedNames[..<position].contains(exactly: name) {
       throw SQLError(.syntaxError, "column name \"\(name)\" of SEARCH or CYCLE is already used", at: syntax.location)
     }
     result.outputs += zip(addedNames, added).map { Output(name: $0, value: $1) }
@@ -104,10 +104,10 @@ struct TraversalColumns {
   private func row(_ columns: [String], of query: BoundQuery, depth: Expression? = nil) throws -> Expression {
     var items: [Output] = depth.map { [Output(name: "*DEPTH*", value: $0)] } ?? []
     for name in columns {
-      guard let position = names.firstIndex(of: name) else {
+      guard let position = names.firstIndex(exactly: name) else {
         throw SQLError(.syntaxError, "column \"\(name)\" not in WITH query column list", at: syntax.location)
       }
-      guard !items.contains(where: { $0.name == name }) else {
+      guard !items.contains(where: { $0.name === name }) else {
         throw SQLError(.duplicateColumn, "column \"\(name)\" specified more than once", at: syntax.location)
       }
       items.append(Output(name: name, value: query.outputs[position].value))

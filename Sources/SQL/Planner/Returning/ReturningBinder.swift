@@ -67,7 +67,7 @@ final class ReturningBinder {
   }
 
   private func range(named name: String) throws -> Scope.Range? {
-    if let known = ranges.first(where: { $0.alias == name }) { return known }
+    if let known = ranges.first(where: { $0.alias === name }) { return known }
     guard !binder.hasVariable(named: name) else { return nil }
     let excluded: TriggerEvent = name == "old" ? .insert : .delete
     let columns = name == "old" ? try oldColumns() : target.source.visible

@@ -97,7 +97,7 @@ struct CallResolver {
     guard arguments.count <= slots.count else { return nil }
     var positions = Array(slots.prefix(arguments.count - call.argumentNames.count))
     for name in call.argumentNames {
-      guard let slot = slots.first(where: { parameters[$0].name == name }), !positions.contains(slot) else {
+      guard let slot = slots.first(where: { parameters[$0].name === name }), !positions.contains(slot) else {
         return nil
       }
       positions.append(slot)

@@ -34,7 +34,7 @@ struct FieldNotation {
   func select(from value: Expression, columns: [Output]? = nil) throws -> Expression {
     do {
       guard let columns else { return try binder.field(named: name, of: value) }
-      if let column = columns.first(where: { $0.name == name }) { return column.value }
+      if let column = columns.first(where: { $0.name === name }) { return column.value }
       try SystemColumnNames.reject(asField: name)
       throw SQLError(.undefinedColumn, "could not identify column \"\(name)\" in record data type")
     } catch let error as SQLError where error.state == .undefinedColumn || error.state == .wrongObjectType {

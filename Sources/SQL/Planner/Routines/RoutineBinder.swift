@@ -62,7 +62,8 @@ struct RoutineBinder {
 
   private func resolve(among routines: [RoutineDescriptor], as kind: RoutineKind) throws -> CallResolver.Match? {
     guard arguments.count <= RoutineDescriptor.parametersMax else { throw SQLError.tooManyArguments }
-    for (position, name) in syntax.argumentNames.enumerated() where syntax.argumentNames[..<position].contains(name) {
+    for (position, name) in syntax.argumentNames.enumerated()
+    where syntax.argumentNames[..<position].contains(exactly: name) {
       throw SQLError(.syntaxError, "argument name \"\(name)\" used more than once")
     }
     let path = binder.names.routineSchemas(for: syntax.name)

@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// Binds the functions of one item in FROM (PostgreSQL's manual, section 7.2.1.4).
 ///
@@ -131,9 +132,9 @@ struct TableFunctionBinder {
     guard list.count <= SQLLimits.columnsMax else {
       throw SQLError(.tooManyColumns, "column definition lists can have at most \(SQLLimits.columnsMax) entries")
     }
-    var seen: Set<String> = []
+    var seen: Set<Name> = []
     let fields = try list.map { column -> Field in
-      guard seen.insert(column.name).inserted else {
+      guard seen.insert(Name(column.name)).inserted else {
         throw SQLError(.duplicateColumn, "column name \"\(column.name)\" specified more than once")
       }
       let (type, modifier) = try binder.resolve(column.type)

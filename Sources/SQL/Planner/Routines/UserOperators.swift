@@ -67,7 +67,7 @@ struct UserOperators {
     if let oid = binder.view?.resolution?.userOperator(name.description, for: types) {
       return binder.names.catalog.addOn(oid)
     }
-    let own = available.filter { $0.name == name.name && $0.operation?.types.count == types.count }
+    let own = available.filter { $0.name === name.name && $0.operation?.types.count == types.count }
     guard !own.isEmpty, name.schema != SchemaDescriptor.system.name else { return nil }
     let names = binder.names
     var path = names.routineSchemas(for: name)

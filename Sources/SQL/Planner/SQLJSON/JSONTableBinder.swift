@@ -1,6 +1,7 @@
 import FSSQLFunctions
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// Binds JSON_TABLE as the call of a function that returns its columns.
 struct JSONTableBinder {
@@ -9,7 +10,7 @@ struct JSONTableBinder {
   private var table: JSONTable
   private var arguments: [Expression] = []
   /// Columns and paths share their names. Never iterated.
-  private var names: Set<String> = []
+  private var names: Set<Name> = []
   private var unnamedPathCount = 0
 
   private init(_ json: JSONBinder, raisesErrors: Bool) {
@@ -53,7 +54,7 @@ struct JSONTableBinder {
   private mutating func registerNames(of level: Syntax.JSONTable.Level) throws {
     try StackGuard.check()
     let own: [String] = level.columns.map { $0.name } + (level.name.map { [$0] } ?? [])
-    for name in own where !names.insert(name).inserted {
+    for name in own where !names.insert(Name(name)).inserted {
       throw SQLError(.duplicateAlias, "duplicate JSON_TABLE column or path name: \(name)")
     }
     for child in level.children { try registerNames(of: child) }
@@ -63,7 +64,7 @@ struct JSONTableBinder {
     while true {
       let name = "json_table_path_\(unnamedPathCount)"
       unnamedPathCount += 1
-      if !names.contains(name) { return name }
+      if !names.contains(Name(name)) { return name }
     }
   }
 

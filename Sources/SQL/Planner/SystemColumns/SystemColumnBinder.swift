@@ -85,7 +85,7 @@ struct SystemColumnBinder {
   /// Returns nil if the item has no system columns.
   private func value(of name: String, in range: Scope.Range) throws -> Expression? {
     if name == "tableoid" { return tableOID(of: range) }
-    if let printed = range.printedSystemColumns.first(where: { $0.name == name }) { return printed.value }
+    if let printed = range.printedSystemColumns.first(where: { $0.name === name }) { return printed.value }
     guard let scan = range.scan else { return try value(of: name, inCatalog: range) }
     // A view with INSTEAD OF triggers also has a scan.
     guard scan.partitions != nil || !scan.table.storage.isEmpty else { return nil }

@@ -21,11 +21,11 @@ package final class RoutineParameters: VariableResolver {
   /// The name of the routine can qualify that of a parameter.
   package func variable(named parts: [String]) -> (variable: Variable, length: Int)? {
     func find(length: Int) -> (variable: Variable, length: Int)? {
-      guard let position = inputs.firstIndex(where: { $0.name == parts[length - 1] }) else { return nil }
+      guard let position = inputs.firstIndex(where: { $0.name === parts[length - 1] }) else { return nil }
       return variable(number: position + 1).map { ($0, length) }
     }
     guard parts.count > 1 else { return find(length: 1) }
-    if parts[0] == name, let qualified = find(length: 2) { return qualified }
+    if parts[0] === name, let qualified = find(length: 2) { return qualified }
     if let first = find(length: 1), first.variable.type.isRow || !acceptsFormerName { return first }
     return acceptsFormerName ? find(length: 2) : nil
   }

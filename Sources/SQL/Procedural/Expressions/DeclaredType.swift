@@ -86,7 +86,7 @@ final class RowShape {
 
   /// Throws 42703 or 0A000.
   func position(of field: String, in variable: LocalVariable) throws -> Int {
-    guard let position = fields.firstIndex(where: { $0.name == field }) else {
+    guard let position = fields.firstIndex(where: { $0.name === field }) else {
       try SystemColumnNames.reject(asField: field)
       throw SQLError(.undefinedColumn, "record \"\(variable.name)\" has no field \"\(field)\"")
     }

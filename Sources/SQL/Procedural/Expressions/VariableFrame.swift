@@ -183,7 +183,7 @@ final class VariableFrame {
     }
     guard parameter.position < shape.fields.count else { return false }
     let field = shape.fields[parameter.position]
-    return field.type.oid == parameter.type.oid && field.modifier == parameter.modifier && field.name == name
+    return field.type.oid == parameter.type.oid && field.modifier == parameter.modifier && field.name === name
   }
 }
 

@@ -124,7 +124,7 @@ extension BodyParser {
         var position = count
         if tokens.peek(1).is(":=") {
           let name = try tokens.name()
-          guard let named = parameters.firstIndex(where: { $0.name == name }) else {
+          guard let named = parameters.firstIndex(where: { $0.name === name }) else {
             throw problem("has no argument named \"\(name)\"")
           }
           tokens.advance()

@@ -134,7 +134,7 @@ extension BodyParser {
 
   private mutating func jump(continues: Bool) throws -> Statement.Kind {
     let label = tokens.next.isName ? try tokens.name() : nil
-    guard let level = levels.lastIndex(where: { label == nil ? $0.isLoop : $0.label == label }) else {
+    guard let level = levels.lastIndex(where: { label == nil ? $0.isLoop : $0.label === label }) else {
       guard let label else {
         throw SQLError(.syntaxError, "\(continues ? "CONTINUE" : "EXIT without a label") cannot be used outside a loop")
       }

@@ -107,7 +107,7 @@ struct BodyParser {
 
   mutating func endLabel(matching label: String?) throws {
     guard tokens.next.isName else { return }
-    guard tokens.next.text == label else { throw tokens.error("end label differs from the block's label") }
+    guard tokens.next.text === label else { throw tokens.error("end label differs from the block's label") }
     tokens.advance()
   }
 
@@ -283,7 +283,7 @@ struct BodyParser {
     if parts.count == 1 {
       if let type = try catalogNames.findType(Parser.name(parts)) { return DeclaredType(type) }
     } else if let relation = try catalogNames.find(Parser.name(parts.dropLast())),
-      let column = relation.columns.first(where: { $0.name == parts.last })
+      let column = relation.columns.first(where: { $0.name === parts.last })
     {
       return DeclaredType(column.type, modifier: column.modifier)
     }

@@ -66,7 +66,7 @@ struct TokenStream {
   var isAtEnd: Bool { next.kind == .end }
 
   func peek(_ distance: Int) -> Token { tokens[max(0, min(position + distance, tokens.count - 1))] }
-  func mentions(_ name: String) -> Bool { tokens.contains { $0.text == name } }
+  func mentions(_ name: String) -> Bool { tokens.contains { $0.text === name } }
 
   @discardableResult mutating func advance() -> Token {
     let token = next

@@ -1,4 +1,5 @@
 import FSSQLTypes
+import FSSchema
 
 /// A parameter or a declared variable. Each call keeps its value in a `VariableFrame`.
 final class LocalVariable {
@@ -40,7 +41,7 @@ struct VariableNames {
     let label: String?
     let outer: VariableNames?
     /// With the number of names that were declared before. Never iterated.
-    var entries: [String: (variable: LocalVariable, order: Int)] = [:]
+    var entries: [Name: (variable: LocalVariable, order: Int)] = [:]
 
     init(label: String?, outer: VariableNames?) {
       self.label = label
@@ -54,13 +55,13 @@ struct VariableNames {
   init(label: String?, inside outer: VariableNames?) { level = Level(label: label, outer: outer) }
 
   mutating func add(_ variable: LocalVariable, as name: String) {
-    level.entries[name] = (variable, visibleCount)
+    level.entries[Name(name)] = (variable, visibleCount)
     visibleCount += 1
   }
 
   /// Looks only at the innermost block.
   func local(_ name: String) -> LocalVariable? {
-    level.entries[name].flatMap { $0.order < visibleCount ? $0.variable : nil }
+    level.entries[Name(name)].flatMap { $0.order < visibleCount ? $0.variable : nil }
   }
 
   /// Finds the variable with which a dotted name begins, with or without a label. The remaining names are those of fields.
@@ -70,7 +71,7 @@ struct VariableNames {
       if let variable = names.local(parts[0]), parts.count == 1 || variable.hasFields {
         return (variable, Array(parts[1...]))
       }
-      if parts.count > 1, names.level.label == parts[0], let variable = names.local(parts[1]),
+      if parts.count > 1, names.level.label === parts[0], let variable = names.local(parts[1]),
         parts.count == 2 || variable.hasFields
       {
         return (variable, Array(parts[2...]))

@@ -461,7 +461,7 @@ package final class SessionAccess {
     }
     let name = identity.database.name
     if let limit = DatabaseProperties(of: identity.database, in: policy).connectionLimit,
-      monitor.sessionCount(where: { $0.hasFoundDatabase && $0.database == name }) > limit
+      monitor.sessionCount(where: { $0.hasFoundDatabase && $0.database === name }) > limit
     {
       throw SQLError(.tooManyConnections, "too many connections for database \"\(name)\"")
     }

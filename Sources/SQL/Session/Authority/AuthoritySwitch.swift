@@ -176,7 +176,9 @@ package final class AuthoritySwitch {
   /// The functions of a refresh can write to other tables. Only a caller with the owner's rights gets the values of those.
   private func mayShowDetail(of error: SQLError, whileRebuilding table: TableDescriptor) throws -> Bool {
     guard try access.mayShowValues(of: table) else { return false }
-    if error.table == table.name, error.schema == session.transaction.catalog.schema(table.schema)?.name { return true }
+    if error.table === table.name, error.schema === session.transaction.catalog.schema(table.schema)?.name {
+      return true
+    }
     let object = access.securable(.table(table))
     return try access.allows { $0.owns(object) }
   }
@@ -268,20 +270,20 @@ package final class AuthoritySwitch {
     let version = try access.policy().version
     let database = session.workingDatabase.oid
     if let last = lastOwnerSettings, last.caller === caller, last.owner == owner, last.database == database,
-      last.schemas == schemas,
+      last.schemas === schemas,
       last.keepsCallers == keepsCallers, last.policyVersion == version
     {
       return last.settings
     }
     var settings = try keepsCallers ? caller : defaults(of: owner).withUsers(of: caller)
     for name in Self.callerSettings {
-      guard let value = try? caller.get(name).value, value != (try? settings.get(name).value) else { continue }
+      guard let value = try? caller.get(name).value, value !== (try? settings.get(name).value) else { continue }
       if Settings.readsFile(name, for: value) { session.leaveLane() }
       settings = try settings.setting(name, to: value)
     }
     var path: [String] = []
     for name in settings.searchPath + schemas
-    where !name.isEmpty && name != SchemaDescriptor.temporaryAlias && !path.contains(name) {
+    where !name.isEmpty && name != SchemaDescriptor.temporaryAlias && !path.contains(exactly: name) {
       path.append(name)
     }
     settings = try settings.setting(

@@ -25,6 +25,7 @@ package struct DefinitionWriter {
     guard value?.count ?? 0 <= KeyValueTable.valueBytesMax else {
       throw SQLError(.programLimitExceeded, "the definition is too large")
     }
+    if case .table(let table)? = source { try checkColumnNames(of: table) }
     if case .object(let oid) = key {
       if !mayBeInUse { try session.nested.checkIsUnused(oid) }
       changes.runningScript?.noteWrite(of: oid, in: transaction.stored)
@@ -42,6 +43,14 @@ package struct DefinitionWriter {
     if case .object(let oid) = key { try RecordedChanges(transaction).add(definitionOf: oid, row: row) }
     definitions.note(WrittenEntry(key: key, row: row, source: source))
     try transaction.storage.write([(try transaction.catalogTable().key(key), row)])
+  }
+
+  /// Release 1.2 compares the names of columns by canonical equivalence, and would write to the wrong one. Throws 55000.
+  private func checkColumnNames(of table: TableDescriptor) throws {
+    guard table.columns.contains(where: { $0.name.utf8.contains { $0 >= 0x80 } }),
+      Set<String>(table.columns.map { $0.name }).count < table.columns.count
+    else { return }
+    try node.require(.fourth, for: "two columns whose names differ only in Unicode normalization")
   }
 
   /// Returns the transaction's catalog with all its writes, which the next statement or the commit would otherwise apply.

@@ -66,7 +66,7 @@ package final class SweepQueue: Sendable {
   package func noteEviction(of role: String, in database: String, until end: Instant) {
     recentEvictions.withLock { evictions in
       var eviction = Eviction(role: role, database: database, end: end)
-      if let position = evictions.firstIndex(where: { $0.role == role && $0.database == database }) {
+      if let position = evictions.firstIndex(where: { $0.role == role && $0.database === database }) {
         eviction.end = max(end, evictions.remove(at: position).end)
       }
       evictions.append(eviction)

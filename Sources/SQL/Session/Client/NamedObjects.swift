@@ -1,18 +1,20 @@
+import FSSchema
+
 /// A session's prepared statements or portals. The empty name is that of the unnamed one, which most clients use all the time.
 struct NamedObjects<Object: AnyObject> {
   private(set) var unnamed: Object?
   /// Iterated only in sorted order, or where the order does not matter.
-  private var named: [String: Object] = [:]
+  private var named: [Name: Object] = [:]
 
   var hasNamed: Bool { !named.isEmpty }
   func hasOther(than object: Object?) -> Bool { hasNamed || unnamed != nil && unnamed !== object }
-  var byName: [(key: String, value: Object)] { named.sorted { $0.key < $1.key } }
+  var byName: [(key: String, value: Object)] { named.sorted { $0.key < $1.key }.map { ($0.key.text, $0.value) } }
   /// Sorted by name.
   var all: [Object] { (unnamed.map { [$0] } ?? []) + byName.map(\.value) }
 
   subscript(name: String) -> Object? {
-    get { name.isEmpty ? unnamed : named[name] }
-    set { if name.isEmpty { unnamed = newValue } else { named[name] = newValue } }
+    get { name.isEmpty ? unnamed : named[Name(name)] }
+    set { if name.isEmpty { unnamed = newValue } else { named[Name(name)] = newValue } }
   }
 
   mutating func removeNamed() { if hasNamed { named = [:] } }

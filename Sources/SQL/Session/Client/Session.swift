@@ -42,7 +42,7 @@ package final class Session {
     state.nested.host = NestedDispatcher(dispatcher: dispatcher)
     defer { tracker.noteIdle() }
     try state.node.perform(.refreshDirectory)
-    if let database, database != state.identity.database.name { try use(database) }
+    if let database, database !== state.identity.database.name { try use(database) }
     if state.identity.database == .standard { tracker.noteDatabase() }
     do {
       try InitialSettings(state.access, state.settings, state.notices, state.node).apply(
@@ -164,7 +164,7 @@ package final class Session {
     reportedState = current
     return Settings.reported.compactMap { name in
       guard let value = try? state.show(name).value else { return nil }
-      return reportedValues.updateValue(value, forKey: name) == value ? nil : (name, value)
+      return reportedValues.updateValue(value, forKey: name) === value ? nil : (name, value)
     }
   }
 

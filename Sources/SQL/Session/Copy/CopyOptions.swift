@@ -192,13 +192,13 @@ struct CopyOptions {
   /// Throws 42703 or 42P10 if the option names another column.
   func columns(_ names: [String], of table: TableDescriptor?, forcedBy name: String) throws -> [Bool] {
     let listed = option(name)?.values ?? []
-    if let unknown = listed.first(where: { $0 != "*" && !names.contains($0) }) {
-      guard table?.columns.contains(where: { $0.name == unknown }) == true else {
+    if let unknown = listed.first(where: { $0 != "*" && !names.contains(exactly: $0) }) {
+      guard table?.columns.contains(where: { $0.name === unknown }) == true else {
         let relation = table.map { " of relation \"\($0.name)\"" } ?? ""
         throw SQLError(.undefinedColumn, "column \"\(unknown)\"\(relation) does not exist")
       }
       throw SQLError(.invalidColumnReference, "\(name.uppercased()) column \"\(unknown)\" not referenced by COPY")
     }
-    return names.map { listed.contains($0) || listed == ["*"] }
+    return names.map { listed.contains(exactly: $0) || listed == ["*"] }
   }
 }

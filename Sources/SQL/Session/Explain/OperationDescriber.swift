@@ -175,7 +175,7 @@ struct OperationDescriber {
       result.attributes.append(.text("Schema", schema))
     }
     result.title += Quoting.identifier(table.name)
-    if let alias, alias != table.name { result.title += " " + Quoting.identifier(alias) }
+    if let alias, alias !== table.name { result.title += " " + Quoting.identifier(alias) }
     result.attributes.append(.text("Alias", alias ?? table.name))
     return result
   }

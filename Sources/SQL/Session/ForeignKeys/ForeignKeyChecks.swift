@@ -401,7 +401,7 @@ package final class ForeignKeyChecks {
     let tree: [OID] = [table.oid] + catalog.stored.ancestors(of: table).map { $0.oid }
     func isChanged(_ ids: [UInt16], of oid: OID) -> Bool {
       guard tree.contains(oid), let owner = catalog.table(oid) else { return false }
-      return ids.contains { columns.contains(owner.column($0).name) }
+      return ids.contains { columns.contains(exactly: owner.column($0).name) }
     }
     try checkDeferred { (event: Event) -> Bool in
       guard let key = find(event)?.key else { return false }

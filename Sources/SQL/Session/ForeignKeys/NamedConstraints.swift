@@ -34,14 +34,14 @@ struct NamedConstraints {
   var deferrable: [OID] { tables.flatMap { deferrable(of: $0) + indexCopies(of: $0) + otherCopies(of: $0) } }
 
   private func deferrable(of table: TableDescriptor) -> [OID] {
-    let keys: [OID] = table.foreignKeys.filter { $0.name == name && $0.options.isDeferrable }.map { $0.oid }
+    let keys: [OID] = table.foreignKeys.filter { $0.name === name && $0.options.isDeferrable }.map { $0.oid }
     let constraints: [TriggerDescriptor.Constraint] = table.triggers.compactMap { $0.constraint }
-    let triggers: [OID] = constraints.filter { $0.name == name && $0.isDeferrable }.map { $0.oid }
+    let triggers: [OID] = constraints.filter { $0.name === name && $0.isDeferrable }.map { $0.oid }
     return keys + triggers + deferrableIndexes(of: table)
   }
 
   private func deferrableIndexes(of table: TableDescriptor) -> [OID] {
-    table.indexes.filter { $0.name == name && $0.isDeferrable }.map { $0.oid }
+    table.indexes.filter { $0.name === name && $0.isDeferrable }.map { $0.oid }
   }
 
   private func indexCopies(of table: TableDescriptor) -> [OID] {
@@ -54,8 +54,8 @@ struct NamedConstraints {
   private func otherCopies(of table: TableDescriptor) -> [OID] {
     guard table.isPartitioned else { return [] }
     var family: Set<OID?> = []
-    for key in table.foreignKeys where key.name == name { family.insert(key.oid) }
-    for trigger in table.triggers where trigger.constraint?.name == name { family.insert(trigger.oid) }
+    for key in table.foreignKeys where key.name === name { family.insert(key.oid) }
+    for trigger in table.triggers where trigger.constraint?.name === name { family.insert(trigger.oid) }
     var found: [OID] = []
     for partition in catalog.descendants(of: table.oid) {
       for key in partition.foreignKeys where family.contains(key.inheritedFrom) {

@@ -217,7 +217,7 @@ package final class Reference {
       row in
       guard case .table(let later)? = try? CatalogEntry(json: Array(KeyValueTable.value(in: row))) else { return false }
       // Only a generated name is never used again.
-      return later.storage == storage && StorageName.isStored(storage)
+      return later.storage === storage && StorageName.isStored(storage)
     }
     knownParent = (table, catalog, descriptor)
     return descriptor
@@ -474,10 +474,10 @@ package final class Reference {
   }
 
   private func statement(_ text: String, _ types: [SQLType]) throws -> PreparedStatement {
-    if let known = session.internalStatements[text], known.parameterTypes == types { return known }
+    if let known = session.internalStatements[Name(text)], known.parameterTypes == types { return known }
     if session.internalStatements.count == Self.statementsMax { session.internalStatements = [:] }
     let statement = try PreparedStatement.parseInternal(Array(text.utf8), parameterTypes: types, session)
-    session.internalStatements[text] = statement
+    session.internalStatements[Name(text)] = statement
     return statement
   }
 

@@ -82,7 +82,7 @@ package final class StorageNames {
     guard let table = catalog.table(owning: storage) else { return nil }
     return StoredRelation(
       database: database, schemaName: catalog.schemaName(table.schema) ?? "", table: table,
-      index: table.indexes.first { $0.storage == storage })
+      index: table.indexes.first { $0.storage === storage })
   }
 
   /// Returns the name to show for any table.
@@ -116,8 +116,8 @@ package final class StorageNames {
       return nil
     }
     let tables = target.destinations.map { $0.table }
-    let index = tables.flatMap { $0.indexes }.first { $0.storage == storage }
-    let name = index?.name ?? tables.first { $0.storage == storage }?.name ?? source.name
+    let index = tables.flatMap { $0.indexes }.first { $0.storage === storage }
+    let name = index?.name ?? tables.first { $0.storage === storage }?.name ?? source.name
     let qualified = RelationName(name, schema: catalog.schemaName(source.schema) ?? "", in: database).text
     return qualified + (storage == target.sources ? " (keys of new storage)" : " (new storage)")
   }

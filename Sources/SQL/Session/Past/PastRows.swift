@@ -43,7 +43,7 @@ package struct PastRows {
         .wrongObjectType, "\(type.displayName) is not the row type of a permanent table",
         hint: "Name the table as in fs_as_of(NULL::orders, '-1 minute').")
     }
-    guard fields.elementsEqual(table.columns, by: { $0.name == $1.name && $0.type.oid == $1.type.oid }) else {
+    guard fields.elementsEqual(table.columns, by: { $0.name === $1.name && $0.type.oid == $1.type.oid }) else {
       throw SQLError.concurrentSchemaChange
     }
     self.fields = fields
@@ -103,7 +103,7 @@ package struct PastRows {
       guard let stored = member.storedTable(of: nil, in: node.directory), retention.existed(stored.id, at: snapshot)
       else { throw SQLError.pastStorageIsGone(of: member) }
       // Today's definition describes every row that its storage has ever had.
-      guard let today, today.storage == member.storage else { return try part(of: member, below: old, in: stored) }
+      guard let today, today.storage === member.storage else { return try part(of: member, below: old, in: stored) }
       let layout = TableLayout(today, index: today.primaryKey, in: stored)
       return Part(layout: layout, positions: try today.positions(ofColumnsOf: table))
     }

@@ -33,7 +33,7 @@ package struct RecordedChanges {
     var options: TruncateOptions = truncation.cascades ? .cascade : []
     if truncation.restartsIdentity { options.insert(.restartIdentity) }
     for old in truncation.tables {
-      guard let new = transaction.stored.table(old.oid), new.storage != old.storage else { continue }
+      guard let new = transaction.stored.table(old.oid), new.storage !== old.storage else { continue }
       transaction.changes.writes.copies.add(truncated: new, options)
     }
     let oids: [OID] = truncation.tables.filter(include).map { $0.oid }

@@ -46,7 +46,7 @@ package final class RoutineRunner {
 
     /// A running statement may still call the body that the catalog had before.
     func serves(_ other: BoundRoutine) -> Bool {
-      routine.descriptor.source == other.descriptor.source && routine.descriptor.language == other.descriptor.language
+      routine.descriptor.source === other.descriptor.source && routine.descriptor.language == other.descriptor.language
         && routine.fields == other.fields && routine.fields.elementsEqual(other.fields) { $0.type.oid == $1.type.oid }
         && routine.descriptor.parameters.elementsEqual(other.descriptor.parameters) { $0.type.oid == $1.type.oid }
     }
@@ -307,7 +307,7 @@ package final class RoutineRunner {
     }
     for name in clauses.map({ $0.name }) where !SQLTransaction.characteristics.contains(name) {
       let lasting = try? session.settings.committed.get(name).value
-      let value = lasting == (try? before.committed.get(name).value) ? try? before.current.get(name).value : lasting
+      let value = lasting === (try? before.committed.get(name).value) ? try? before.current.get(name).value : lasting
       session.settings.current = try session.settings.current.setting(name, to: value ?? "")
     }
     return result

@@ -66,7 +66,7 @@ package struct PartitionDescription {
     var columns: [[UInt8]] = []
     for column in key.columns {
       guard column.expression == nil, column.collator == nil, let type = clientType(column.type),
-        let position = keyNames.firstIndex(of: table.column(column.id).name)
+        let position = keyNames.firstIndex(exactly: table.column(column.id).name)
       else { return nil }
       var json = JSONObjectWriter()
       json.add("position", UInt64(position))

@@ -3,6 +3,7 @@ import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
+import FSSchema
 import FSTables
 
 /// Makes the commit of a serializable transaction validate the definitions behind its reads (Docs/Decisions/0163).
@@ -71,22 +72,22 @@ package struct DefinitionReads {
   func areKept(by newer: StoredCatalog, of tables: [OID]) throws -> Bool {
     let catalog = transaction.stored
     let read = storageNames
-    let owners = Set(read.compactMap { catalog.table(owning: $0)?.oid })
+    let owners = Set(read.compactMap { catalog.table(owning: $0.text)?.oid })
     return try tables.allSatisfy { oid in
       try !owners.contains(oid) || catalog.keepsReads(of: oid, from: read, afterChangeTo: newer.row(of: oid))
     }
   }
 
   /// The names of the stored tables that have been read. Iterated only where the order does not matter.
-  private var storageNames: Set<String> {
+  private var storageNames: Set<Name> {
     let directory = transaction.node.directory
-    return Set(storage.validatedTables.compactMap { directory.table($0)?.name })
+    return Set(storage.validatedTables.compactMap { directory.table($0).map { Name($0.name) } })
   }
 
   /// Returns the tables and the views that the transaction has used, also through other views, and their schemas.
-  private func usedObjects(reading storageNames: Set<String>, in catalog: StoredCatalog) -> [OID] {
+  private func usedObjects(reading storageNames: Set<Name>, in catalog: StoredCatalog) -> [OID] {
     var waiting =
-      transaction.definitions.reads.used.sorted() + storageNames.compactMap { catalog.table(owning: $0)?.oid }
+      transaction.definitions.reads.used.sorted() + storageNames.compactMap { catalog.table(owning: $0.text)?.oid }
     var found: Set<OID> = []
     while let oid = waiting.popLast() {
       guard !found.contains(oid) else { continue }

@@ -4,6 +4,7 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// The cursors that a session has declared.
 ///
@@ -27,7 +28,7 @@ package final class Cursors: TransactionParticipant {
 
   private(set) var latestSavepoint: SavepointNumber = 0
   /// Iterated only in sorted order, or where the order does not matter.
-  private var cursors: [String: Cursor] = [:]
+  private var cursors: [Name: Cursor] = [:]
 
   /// Nil in a session without a client. The registry resets this before it is released.
   package unowned(unsafe) var portals: (any PortalRegistry)?
@@ -45,7 +46,7 @@ package final class Cursors: TransactionParticipant {
     })
 
   /// Sorted by name.
-  private var all: [(key: String, value: Cursor)] { cursors.sorted { $0.key < $1.key } }
+  private var all: [(key: String, value: Cursor)] { cursors.sorted { $0.key < $1.key }.map { ($0.key.text, $0.value) } }
 
   /// The cursors and then the named portals, each sorted by name.
   package var summaries: [Summary] {
@@ -69,16 +70,16 @@ package final class Cursors: TransactionParticipant {
   /// Whether `materialize` has any rows to compute.
   package var hasUnfinished: Bool { !cursors.isEmpty && cursors.values.contains(where: \.hasRowsToCompute) }
 
-  package subscript(name: String) -> Cursor? { cursors[name] }
+  package subscript(name: String) -> Cursor? { cursors[Name(name)] }
 
   /// Returns the columns of a cursor or a portal, or nil if there is none or it returns no rows.
   package func columns(of name: String) -> [ResultColumn]? {
-    cursors[name]?.columns ?? portals?.portal(named: name)?.statement.description ?? nil
+    cursors[Name(name)]?.columns ?? portals?.portal(named: name)?.statement.description ?? nil
   }
 
   /// Returns a cursor, after making it from the portal of that name if necessary. Throws 34000, 55000 or 0A000.
   package func cursor(named name: String, _ session: SessionState) throws -> Cursor {
-    if let cursor = cursors[name] { return cursor }
+    if let cursor = cursors[Name(name)] { return cursor }
     guard let portal = portals?.portal(named: name) else { throw SQLError.noCursor(name) }
     try portal.checkCanBeCursor(named: name)
     let cursor = try Cursor(continuing: portal, session)
@@ -86,18 +87,18 @@ package final class Cursors: TransactionParticipant {
     session.openTransaction()
     portal.state = .finished(tag: nil)
     portals?.removePortal(named: name)
-    cursors[name] = cursor
+    cursors[Name(name)] = cursor
     return cursor
   }
 
   private func currentKey(of name: String, in table: OID, _ session: SessionState) throws -> Datum {
-    guard portals?.portal(named: name) == nil, cursors[name]?.boundFormats == nil else {
+    guard portals?.portal(named: name) == nil, cursors[Name(name)]?.boundFormats == nil else {
       throw SQLError.unsupported("WHERE CURRENT OF a portal of the protocol", hint: "Use DECLARE to open the cursor.")
     }
     return try cursor(named: name, session).currentKey(in: table, name: name, session)
   }
 
-  package func isTaken(_ name: String) -> Bool { cursors[name] != nil || portals?.portal(named: name) != nil }
+  package func isTaken(_ name: String) -> Bool { cursors[Name(name)] != nil || portals?.portal(named: name) != nil }
 
   package func checkIsFree(_ name: String) throws {
     guard !isTaken(name) else { throw SQLError(.duplicateCursor, "cursor \"\(name)\" already exists") }
@@ -106,7 +107,7 @@ package final class Cursors: TransactionParticipant {
     }
   }
 
-  package func add(_ cursor: Cursor, as name: String) { cursors[name] = cursor }
+  package func add(_ cursor: Cursor, as name: String) { cursors[Name(name)] = cursor }
 
   /// Closes a cursor or a portal. Nil closes all, apart from the portal that is running. Throws 34000 or 24000.
   package func close(_ name: String?) throws {
@@ -115,7 +116,7 @@ package final class Cursors: TransactionParticipant {
       for (name, portal) in portals?.namedPortals ?? [] where !portal.isActive { portals?.removePortal(named: name) }
       return
     }
-    guard cursors.removeValue(forKey: name) == nil else { return }
+    guard cursors.removeValue(forKey: Name(name)) == nil else { return }
     guard let portal = portals?.portal(named: name) else { throw SQLError.noCursor(name) }
     guard !portal.isActive else { throw SQLError(SQLState("24000"), "cannot drop active portal \"\(name)\"") }
     portals?.removePortal(named: name)

@@ -61,7 +61,7 @@ package struct DatabaseOccupancy {
       // Only the last survey's warnings about unreachable nodes are sent.
       notices.pending = earlierNotices
       let sessions = try ClusterActivity(node, notices).sessions.filter {
-        $0.text("datname") == database.name && $0.integer("pid") != Int64(access.identity.processID)
+        $0.text("datname") === database.name && $0.integer("pid") != Int64(access.identity.processID)
       }
       guard !sessions.isEmpty else { return }
       guard node.host.now < deadline else { throw Self.inUse(database, sessionCount: sessions.count) }

@@ -37,7 +37,7 @@ package final class SessionState: CatalogContext {
   /// The foreign keys that have been checked.
   var references = CatalogCache<Reference>()
   /// The statements that check foreign keys, by their text. Never iterated.
-  package var internalStatements: [String: PreparedStatement] = [:]
+  package var internalStatements: [Name: PreparedStatement] = [:]
 
   /// The generator of `random()` after `setseed`. It is never used for secrets or UUIDs.
   package var seededRandom: SeededRandom?

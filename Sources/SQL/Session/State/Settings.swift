@@ -3,6 +3,7 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLTypes
+import FSSchema
 
 /// The run-time parameters of a session, which SET and SHOW work on.
 ///
@@ -39,8 +40,8 @@ package final class Settings {
     }
   }
 
-  /// The values that differ from the initial ones, by lower-case name. Never iterated.
-  private var values: [String: String] = [:]
+  /// The values that differ from the initial ones, by lower-case name. Iterated only where the order does not matter.
+  private var values: [Name: String] = [:]
   private(set) var timeZone = SQLTimeZone.utc
   private(set) var dateTimeStyle = DateTimeStyle.standard
   private(set) var extraFloatDigits = 1
@@ -366,7 +367,7 @@ package final class Settings {
   package func get(_ name: String) throws -> (name: String, value: String) {
     let key = name.asciiLowercased
     let definition = Self.byName[name.asciiLowercased]
-    guard let value = values[key] ?? definition?.initial else { throw Self.unknown(name) }
+    guard let value = values[Name(key)] ?? definition?.initial else { throw Self.unknown(name) }
     return (definition?.name ?? key, value)
   }
 
@@ -382,7 +383,7 @@ package final class Settings {
     let changed = Settings(copying: self)
     changed.sessionUser = user
     changed.role = user
-    changed.values["role"] = nil
+    changed.values[Name("role")] = nil
     return changed
   }
 
@@ -411,11 +412,11 @@ package final class Settings {
           .invalidName, "invalid configuration parameter name \"\(name)\"",
           detail: "\"\(prefix)\" is a reserved prefix.")
       }
-      guard values[key] != nil || values.count < Self.customMax, key.utf8.count + value.utf8.count <= 8_192 else {
+      guard values[Name(key)] != nil || values.count < Self.customMax, key.utf8.count + value.utf8.count <= 8_192 else {
         throw SQLError(
           .programLimitExceeded, "a session can have \(Self.customMax) custom parameters of up to 8192 bytes")
       }
-      values[key] = value
+      values[Name(key)] = value
       return
     }
     guard let normalize = definition.normalize else {
@@ -424,14 +425,14 @@ package final class Settings {
     guard value.utf8.count <= 8_192, let canonical = try normalize(value) else {
       throw SQLError.invalidParameter("invalid value for parameter \"\(definition.name)\": \"\(value)\"")
     }
-    values[key] = canonical
+    values[Name(key)] = canonical
     let timeout = Self.milliseconds(canonical).flatMap { $0 > 0 ? Nanoseconds.milliseconds(UInt64($0)) : nil }
     switch key {
     case "timezone": timeZone = try SQLTimeZone.find(fullName: canonical) ?? .utc
     case "datestyle":
       // A value can name only the format or only the order, and then keeps the other.
       dateTimeStyle.dates = dateTimeStyle.dates.applying(canonical) ?? DateStyle()
-      values[key] = dateTimeStyle.dates.name
+      values[Name(key)] = dateTimeStyle.dates.name
     case "intervalstyle": dateTimeStyle.intervals = IntervalStyle(rawValue: canonical) ?? .postgres
     case "extra_float_digits": extraFloatDigits = Int(canonical) ?? 1
     case "bytea_output": escapesBytes = canonical == "escape"
@@ -479,16 +480,16 @@ package final class Settings {
         "plan_cache_mode", "search_path", "work_mem",
       ]
     return names.sorted().compactMap { name in
-      guard let value = values[name], value != Self.byName[name]?.initial else { return nil }
+      guard let value = values[Name(name)], value !== Self.byName[name]?.initial else { return nil }
       return (name, value)
     }
   }
 
-  package var shardBy: ShardBy { values[ShardBy.parameterName].flatMap { ShardBy(rawValue: $0) } ?? .database }
+  package var shardBy: ShardBy { values[Name(ShardBy.parameterName)].flatMap { ShardBy(rawValue: $0) } ?? .database }
 
   /// Whether `pg_class.reloptions` has the options for sharding.
-  package var dumpsExpiry: Bool { values["filestore.dump_expiry"] != "off" }
-  package var dumpsSharding: Bool { values["filestore.dump_sharding"] == "on" }
+  package var dumpsExpiry: Bool { values[Name("filestore.dump_expiry")] != "off" }
+  package var dumpsSharding: Bool { values[Name("filestore.dump_sharding")] == "on" }
 
   /// The value of `filestore.expiry_delay`.
   package var expiryDelayMilliseconds: Int64 {
@@ -496,7 +497,7 @@ package final class Settings {
   }
 
   /// The value of `filestore.max_groups`.
-  package var groupsMax: Int { values[ShardBy.limitName].flatMap { Int($0) } ?? ShardBy.defaultLimit }
+  package var groupsMax: Int { values[Name(ShardBy.limitName)].flatMap { Int($0) } ?? ShardBy.defaultLimit }
 
   /// The value of `wal_sender_timeout`, or nil if it is off.
   package var senderTimeout: Nanoseconds? {
@@ -508,16 +509,20 @@ package final class Settings {
 
   /// The approximate memory of the changed values, in bytes.
   var byteCount: Int {
-    values.reduce(transcoder == nil ? 0 : Transcoder.byteCount) { $0 + 128 + $1.key.utf8.count + $1.value.utf8.count }
+    values.reduce(transcoder == nil ? 0 : Transcoder.byteCount) {
+      $0 + 128 + $1.key.text.utf8.count + $1.value.utf8.count
+    }
   }
 
   func hasSameValues(as other: Settings) -> Bool {
-    self === other || values == other.values && role == other.role && sessionUser == other.sessionUser
+    self === other
+      || values.count == other.values.count && values.allSatisfy { $0.value === other.values[$0.key] }
+        && role == other.role && sessionUser == other.sessionUser
   }
 
   func shows(_ severity: SQLError.Severity) -> Bool {
     let level = severity == .debug ? "debug1" : severity.rawValue.asciiLowercased
     return Self.messageLevels.firstIndex(of: level) ?? .max >= Self.messageLevels.firstIndex(
-      of: values["client_min_messages"] ?? "notice") ?? 0
+      of: values[Name("client_min_messages")] ?? "notice") ?? 0
   }
 }

@@ -670,7 +670,8 @@ package final class PreparedStatement {
       return
     }
     if let description, let columns,
-      description.elementsEqual(columns, by: { $0.name == $1.name && $0.type == $1.type && $0.modifier == $1.modifier })
+      description.elementsEqual(
+        columns, by: { $0.name === $1.name && $0.type == $1.type && $0.modifier == $1.modifier })
     {
       return
     }

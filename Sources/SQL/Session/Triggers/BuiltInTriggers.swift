@@ -24,7 +24,7 @@ extension BuiltInTrigger {
       throw SQLError.invalidParameter("\(name) needs a tsvector column, a configuration and at least one text column")
     }
     func position(_ name: String, _ types: [SQLType]) throws -> Int {
-      guard let position = columns.firstIndex(where: { $0.name == name }) else {
+      guard let position = columns.firstIndex(where: { $0.name === name }) else {
         throw SQLError(.undefinedColumn, "column \"\(name)\" does not exist")
       }
       guard types.contains(columns[position].type) else {

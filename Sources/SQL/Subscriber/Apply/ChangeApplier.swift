@@ -200,8 +200,8 @@ final class ChangeApplier {
       )
     }
     for old in record.columns where !relation.columns.contains(old) {
-      guard let local = table.columns.first(where: { $0.name == old.name }), local.generation == nil else { continue }
-      let new = relation.columns.first { $0.name == old.name }
+      guard let local = table.columns.first(where: { $0.name === old.name }), local.generation == nil else { continue }
+      let new = relation.columns.first { $0.name === old.name }
       guard new?.type != local.type.oid || new?.modifier != local.modifier else { continue }
       let event = new == nil ? "is no longer published" : "has changed its type at the source"
       throw SQLError(

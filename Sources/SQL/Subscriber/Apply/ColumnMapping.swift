@@ -35,7 +35,7 @@ final class ColumnMapping {
     for (source, published) in relation.columns.enumerated() {
       let assigned = try table.position(ofPublished: published)
       // A generated column takes no value, but can identify a row.
-      guard let position = assigned ?? table.columns.firstIndex(where: { $0.name == published.name }) else { continue }
+      guard let position = assigned ?? table.columns.firstIndex(where: { $0.name === published.name }) else { continue }
       let local = table.columns[position]
       let column = Column(
         source: source, position: position, type: local.type, modifier: local.modifier,

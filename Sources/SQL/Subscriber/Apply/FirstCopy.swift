@@ -4,6 +4,7 @@ import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// Copies the tables that have no copy yet, all at the snapshot of one temporary slot. Each is one COPY and one transaction, so an
 /// attempt that fails leaves no rows of its table, and keeps the earlier tables.
@@ -17,9 +18,9 @@ struct FirstCopy {
     guard !pending.isEmpty else { return }
     let source = try SourceServer(target.definition, service, target.state.node)
     let lsn = try source.beginSnapshot(nonce: target.state.node.host.random())
-    let published = Dictionary(try source.tables().map { ($0.name.quoted, $0) }) { first, _ in first }
+    let published = Dictionary(try source.tables().map { (Name($0.name.quoted), $0) }) { first, _ in first }
     let tables = try pending.map { (name: String) -> SourceTable in
-      if let table = published[name] { return table }
+      if let table = published[Name(name)] { return table }
       throw SQLError(
         .undefinedTable, "table \(name) is no longer published", hint: "Run ALTER SUBSCRIPTION … REFRESH PUBLICATION.")
     }

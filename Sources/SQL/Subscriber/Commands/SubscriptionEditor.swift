@@ -5,6 +5,7 @@ import FSSQLSession
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 import FSTables
 
 /// Runs one CREATE, ALTER or DROP SUBSCRIPTION. It only changes the stored records and the source's slot; the launchers follow.
@@ -100,8 +101,8 @@ final class SubscriptionEditor {
 
   private func setPublications(_ names: [String], of definition: inout SubscriptionDescriptor) throws {
     guard !names.isEmpty else { throw SQLError(.invalidObjectDefinition, "a subscription needs a publication") }
-    var seen: Set<String> = []
-    for name in names where !seen.insert(name).inserted {
+    var seen: Set<Name> = []
+    for name in names where !seen.insert(Name(name)).inserted {
       throw SQLError(.duplicateObject, "publication \"\(name)\" would be in the subscription more than once")
     }
     definition.publications = names
@@ -237,10 +238,10 @@ final class SubscriptionEditor {
     case .dropPublications(let names):
       // This rejects repeated names.
       try setPublications(names, of: &definition)
-      for name in names where !known.contains(name) {
+      for name in names where !known.contains(exactly: name) {
         throw SQLError(.invalidObjectDefinition, "publication \"\(name)\" is not in subscription \"\(command.name)\"")
       }
-      try changePublications(to: known.filter { !names.contains($0) }, of: &definition, store)
+      try changePublications(to: known.filter { !names.contains(exactly: $0) }, of: &definition, store)
     }
     guard definition.slot != nil || !definition.isEnabled else {
       throw SQLError(.objectNotInPrerequisiteState, "an enabled subscription needs a slot name")
@@ -281,7 +282,7 @@ final class SubscriptionEditor {
 
   private func drop(ifExists: Bool) throws {
     guard let store = SubscriptionStore(session),
-      let known = try store.definitions(in: database.oid).first(where: { $0.name == command.name })
+      let known = try store.definitions(in: database.oid).first(where: { $0.name === command.name })
     else {
       guard ifExists else { throw missing }
       return session.notices.add(missing.message + ", skipping")

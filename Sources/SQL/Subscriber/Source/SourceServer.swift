@@ -62,7 +62,7 @@ final class SourceServer {
 
   func missingPublications() throws -> [String] {
     let found = try rows("SELECT pubname FROM pg_publication WHERE pubname IN (\(publicationList))", width: 1)
-    return definition.publications.filter { name in !found.contains { $0[0] == name } }
+    return definition.publications.filter { name in !found.contains { $0[0] === name } }
   }
 
   /// Throws 0A000 if two publications have different columns of a table.
@@ -89,7 +89,7 @@ final class SourceServer {
     var entries: [SourceTable] = []
     var previous: ArraySlice<String> = []
     for row in try rows(sql, width: 9) {
-      if row[..<3] != previous {
+      if !row[..<3].elementsEqual(previous, by: { $0 === $1 }) {
         let name = Syntax.Name(schema: row[0], name: row[1])
         entries.append(
           SourceTable(oid: OID(row[8]), name: name, isPartitioned: row[3] == "p", filter: row[4].isEmpty ? nil : row[4])
@@ -106,7 +106,7 @@ final class SourceServer {
   private static func merge(_ entries: [SourceTable]) throws -> [SourceTable] {
     var tables: [SourceTable] = []
     for entry in entries {
-      guard let last = tables.last, last.name.quoted == entry.name.quoted else {
+      guard let last = tables.last, last.name.quoted === entry.name.quoted else {
         tables.append(entry)
         continue
       }

@@ -43,11 +43,10 @@ package struct Tokens {
     return result.error.map { String(cString: $0.pointee.message) } ?? "out of memory"
   }
 
-  /// Returns the names that the tokens of a text would be if they were identifiers. Never iterated.
-  package static func identifiers(in source: String) -> Set<String> {
+  /// Returns the names that the tokens of a text would be if they were identifiers.
+  package static func identifiers(in source: String) -> [String] {
     let text = Array(source.utf8)
-    return Set(
-      Tokens(text).list.flatMap { Quoting.identifiers(in: String(utf8: text[$0.range]), separator: ".") ?? [] })
+    return Tokens(text).list.flatMap { Quoting.identifiers(in: String(utf8: text[$0.range]), separator: ".") ?? [] }
   }
 
   func first(_ kind: PgQuery__Token, from start: Int = 0) -> Int? { list[start...].firstIndex { $0.kind == kind } }

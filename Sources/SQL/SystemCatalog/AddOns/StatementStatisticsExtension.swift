@@ -85,7 +85,7 @@ enum StatementStatisticsExtension {
     let databases = try node.databases()
     let zeros: [Datum] = try fields.map { try TextFormat.parse(Array("0".utf8), as: $0.type, context) }
     return try totals(node, access, notices).map { (entry: Totals) -> [Datum] in
-      let database: OID = databases.first { $0.name == entry.key.database }?.oid ?? 0
+      let database: OID = databases.first { $0.name === entry.key.database }?.oid ?? 0
       let mean: Double = entry.totalMilliseconds / Double(max(entry.calls, 1))
       let known: [String: Datum] = [
         "userid": SystemView.roleOID(entry.key.user), "dbid": .integer(database), "toplevel": .bool(true),

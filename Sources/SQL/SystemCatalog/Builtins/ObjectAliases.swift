@@ -152,7 +152,7 @@ struct ObjectAliases {
     try names.checkQualifiers(of: name)
     let schemas = names.routineSchemas(for: name)
     return names.catalog.operatorsAndCasts.compactMap { addOn -> Routine? in
-      guard addOn.name == name.name, schemas.contains(addOn.schema), name.schema != nil || names.isVisible(addOn),
+      guard addOn.name === name.name, schemas.contains(addOn.schema), name.schema != nil || names.isVisible(addOn),
         let types = addOn.operation?.typeOIDs
       else { return nil }
       return Routine(oid: addOn.oid, name: addOn.name, inputs: types.count == 1 ? [0] + types : types)

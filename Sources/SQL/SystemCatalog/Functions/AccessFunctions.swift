@@ -94,7 +94,7 @@ extension FunctionTable {
         guard let relation = try Relation.find(values[0], type, session) else { return nil }
         let wanted = values[1]
         let column = relation.columns.first {
-          columnType == .text ? $0.name == wanted.string : Int64($0.id) == wanted.int
+          columnType == .text ? $0.name === wanted.string : Int64($0.id) == wanted.int
         }
         // A system column has the privileges of the whole table.
         let systemNumbers = -Int64(SystemColumnNames.all.count)..<0

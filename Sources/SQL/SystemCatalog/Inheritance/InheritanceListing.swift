@@ -25,7 +25,7 @@ enum InheritanceListing {
   {
     for check in table.checks {
       let count = catalog.parents(of: table, with: .check(check.name)).count
-      guard count > 0, let position = rows.firstIndex(where: { $0["conname"]?.string == check.name }) else { continue }
+      guard count > 0, let position = rows.firstIndex(where: { $0["conname"]?.string === check.name }) else { continue }
       rows[position]["coninhcount"] = .integer(count)
       rows[position]["conislocal"] = .bool(!table.onlyInherits(.check(check.name)))
     }

@@ -63,10 +63,10 @@ enum PartitionListing {
     return rows.map { (given: SystemTable.Row) -> SystemTable.Row in
       var row = given
       let name: String = row["conname"]?.string ?? ""
-      let key: ForeignKeyDescriptor? = table.foreignKeys.first { $0.name == name }
+      let key: ForeignKeyDescriptor? = table.foreignKeys.first { $0.name === name }
       if key != nil, table.isPartitioned { row["connoinherit"] = .bool(false) }
       guard table.inheritsConstraint(named: name, from: parent) else { return row }
-      if let index = table.allIndexes.first(where: { $0.name == name && $0.constraint != nil }) {
+      if let index = table.allIndexes.first(where: { $0.name === name && $0.constraint != nil }) {
         // The parent's index need not have a constraint.
         guard let above = parent?.allIndexes.first(where: { $0.oid == index.inheritedFrom })?.constraint else {
           return row

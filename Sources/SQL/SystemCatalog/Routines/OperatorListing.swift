@@ -55,7 +55,7 @@ struct OperatorListing {
       let schemas: [OID] = [addOn.schema, SchemaDescriptor.system.oid]
       return schemas.compactMap { catalog.operatorOID(symbol, operands: types, in: $0) }.first ?? 0
     }
-    for other in all where other.schema == addOn.schema && other.operation.flatMap(link) == addOn.name {
+    for other in all where other.schema == addOn.schema && other.operation.flatMap(link) === addOn.name {
       if other.operation?.typeOIDs == types { return other.oid }
     }
     return 0

@@ -32,7 +32,7 @@ struct ParameterListing {
       "name": .text(name), "setting": inBaseUnit(value), "unit": optional(parameter?.unit),
       "category": .text(parameter?.category ?? "Customized Options"), "short_desc": .text(Self.summary(of: name)),
       "context": .text(context), "vartype": .text(valueType),
-      "source": .text(value != reset ? "session" : session.settings.sources[name.asciiLowercased] ?? "default"),
+      "source": .text(value !== reset ? "session" : session.settings.sources[name.asciiLowercased] ?? "default"),
       "min_val": optional(parameter?.minimum), "max_val": optional(parameter?.maximum),
       "enumvals": choices.isEmpty ? .null : .list(choices, of: .text), "boot_val": inBaseUnit(boot),
       "reset_val": inBaseUnit(reset), "sourceline": .null,

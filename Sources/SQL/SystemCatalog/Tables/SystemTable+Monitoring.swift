@@ -71,7 +71,7 @@ extension SystemTable {
     }
     return activity.sessions.filter { view.access.canSee(rowOf: $0.text("usename")) }.map { record in
       var row = Row(record.row(columns))
-      row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null
+      row["datid"] = databases.first { $0.name === record.text("datname") }.map { .integer($0.oid) } ?? .null
       row["usesysid"] = record.text("usename").map(SystemView.roleOID) ?? .null
       row["client_addr"] = record.text("client_addr").map(SessionEndpoints.address) ?? .null
       row["backend_type"] = .text(record.text("sender_state") == nil ? "client backend" : "walsender")
@@ -102,7 +102,7 @@ extension SystemTable {
       let isVisible = view.access.canSee(rowOf: record.text("usename"))
       var row = Row(isVisible ? details : details.mapValues { _ in Datum.null })
       row["pid"] = number("pid")
-      row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null
+      row["datid"] = databases.first { $0.name === record.text("datname") }.map { .integer($0.oid) } ?? .null
       row["datname"] = record.text("datname").map(Datum.text) ?? .null
       return row
     }

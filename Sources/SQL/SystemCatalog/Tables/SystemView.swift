@@ -84,7 +84,7 @@ package struct SystemView {
       let source = try source(of: key, in: table)
       var name = source.name
       var number = 0
-      while columns.contains(where: { $0.name == name }) {
+      while columns.contains(where: { $0.name === name }) {
         number += 1
         name = source.name + String(number)
       }

@@ -92,7 +92,7 @@ struct UsageViews {
     let sessions = try ClusterReport(.activity, warns: false, view.node, view.notices).records("sessions")
     return databases.map { database in
       var row: Row = ["datid": .integer(database.oid), "datname": .text(database.name)]
-      row["numbackends"] = .integer(sessions.count { $0.text("datname") == database.name })
+      row["numbackends"] = .integer(sessions.count { $0.text("datname") === database.name })
       for name in ["xact_commit", "xact_rollback"] { row[name] = .int(counts.sum(name, of: database.oid)) }
       return row
     }

@@ -129,7 +129,7 @@ enum ToolFunctions {
       table.add(name, [.record, .record], type) { call in
         func field(_ wanted: String, of position: Int, _ type: SQLType) throws -> Datum {
           guard case .record(let record) = call[position],
-            let index = record.fields.firstIndex(where: { $0.name == wanted && $0.type == type })
+            let index = record.fields.firstIndex(where: { $0.name === wanted && $0.type == type })
           else { throw SQLError(.datatypeMismatch, "\(name) takes a row of pg_attribute and a row of pg_type") }
           return record.values[index]
         }

@@ -201,6 +201,10 @@ package struct Field: Hashable, Sendable {
     self.id = id
     self.collation = collation
   }
+
+  package static func == (a: Self, b: Self) -> Bool {
+    a.name === b.name && a.type == b.type && a.modifier == b.modifier && a.id == b.id && a.collation == b.collation
+  }
 }
 
 /// A row as a single value.

@@ -139,7 +139,7 @@ struct FeedLocator {
   private func storedTable(named name: String) throws -> Table {
     func find() -> Table? {
       let directory = call.node.engine.directory
-      return directory.table(named: name) ?? directory.retained.last { $0.name == name }
+      return directory.table(named: name) ?? directory.retained.last { $0.name === name }
     }
     if let table = find() { return table }
     try call.node.perform(.refreshDirectory)

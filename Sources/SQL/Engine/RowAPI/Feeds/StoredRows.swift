@@ -52,7 +52,7 @@ final class StoredRows {
     } else {
       // Names alone do not identify columns across catalogs, because they can be renamed.
       let isAligned = holder.hasSameColumns(as: shown)
-      table = isAligned && (holder.storage == shown.storage || shown.typedStorage == nil) ? source.table : own.table
+      table = isAligned && (holder.storage === shown.storage || shown.typedStorage == nil) ? source.table : own.table
       layout = TableLayout(holder, index: holder.primaryKey, in: stored)
       positions = nil
     }
@@ -65,7 +65,7 @@ final class StoredRows {
   /// An online rewrite keeps the ids of columns, also in generated partitions. Returns nil for other tables, or if a type has changed.
   private static func columnsByID(of holder: TableDescriptor, in shown: TableDescriptor) -> (TableDescriptor, [Int])? {
     let sharesIDs = holder.oid == shown.oid || holder.isGeneratedPartition && holder.partitionOf?.parent == shown.oid
-    guard sharesIDs, holder.storage != shown.storage, holder.typedStorage == nil, shown.typedStorage == nil else {
+    guard sharesIDs, holder.storage !== shown.storage, holder.typedStorage == nil, shown.typedStorage == nil else {
       return nil
     }
     var extended = holder

@@ -28,7 +28,7 @@ final class RowPartition {
   /// Throws 0A000 if the leaf lacks the table's primary key.
   init(_ descriptor: TableDescriptor, of named: TableDescriptor, _ statement: StatementContext) throws {
     func keyNames(_ table: TableDescriptor) -> [String]? { table.primaryKey?.columns.map { table.column($0.id).name } }
-    guard named.primaryKey == nil || keyNames(descriptor) == keyNames(named) else {
+    guard named.primaryKey == nil || keyNames(descriptor) === keyNames(named) else {
       throw SQLError.lacksPrimaryKey(descriptor, of: named)
     }
     self.descriptor = descriptor

@@ -115,6 +115,6 @@ final class RowRoutes {
   func number(of column: PartitionKey.Column, in level: TableDescriptor, among index: IndexDescriptor?) -> Int? {
     guard column.expression == nil else { return nil }
     let name = level.column(column.id).name
-    return index?.columns.firstIndex { $0.id != 0 && table.descriptor.column($0.id).name == name }
+    return index?.columns.firstIndex { $0.id != 0 && table.descriptor.column($0.id).name === name }
   }
 }

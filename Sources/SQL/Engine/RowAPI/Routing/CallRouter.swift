@@ -94,7 +94,9 @@ struct CallRouter {
       let members = json.withBytes { JSONPart($0).members.map { (name: $0.name, json: Array($0.value.text)) } }
       return try routes.partition { number, _ in
         let column = table.descriptor.columns[table.keyPositions[number]]
-        guard !column.type.hasDomains, let member = members.first(where: { $0.name == column.name }) else { return nil }
+        guard !column.type.hasDomains, let member = members.first(where: { $0.name === column.name }) else {
+          return nil
+        }
         let value = try member.json.withBytes { try table.datum(json: $0, at: table.keyPositions[number]) }
         return value.isNull ? nil : value
       }

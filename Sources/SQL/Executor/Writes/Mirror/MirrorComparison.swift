@@ -157,7 +157,7 @@ package final class MirrorComparison {
     let table = destination.table
     let values = try reader.decode(key: copy.key, row: copy.row, in: destination.layout, from: .snapshot, environment)
     func value(of column: ColumnDescriptor) throws -> Datum {
-      guard let position = table.columns.firstIndex(where: { $0.name == column.name }) else {
+      guard let position = table.columns.firstIndex(where: { $0.name === column.name }) else {
         throw SQLError.invalidCatalog
       }
       let type = table.columns[position].type
