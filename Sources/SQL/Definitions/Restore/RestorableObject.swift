@@ -227,7 +227,8 @@ extension TypeDescriptor: RestorableObject {
     // The constraints of a member name functions whose OIDs differ between databases.
     if extensionOID != nil, other.extensionOID == extensionOID { return [(oid, other.oid)] }
     let known = checks.filter { $0.isValidated }.map { $0.expression.text }
-    return other.checks.allSatisfy { !$0.isValidated || known.contains($0.expression.text) } ? [(oid, other.oid)] : []
+    return other.checks.allSatisfy { !$0.isValidated || known.contains(exactly: $0.expression.text) }
+      ? [(oid, other.oid)] : []
   }
 }
 
@@ -238,7 +239,7 @@ extension [ColumnDescriptor] {
   fileprivate func exist(in live: [ColumnDescriptor], _ isSame: (SQLType, SQLType) -> Bool) -> Bool {
     allSatisfy { old in
       live.contains {
-        $0.id == old.id && $0.name == old.name && $0.modifier == old.modifier && isSame(old.type, $0.type)
+        $0.id == old.id && $0.name === old.name && $0.modifier == old.modifier && isSame(old.type, $0.type)
       }
     }
   }

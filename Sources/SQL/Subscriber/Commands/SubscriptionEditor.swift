@@ -5,12 +5,13 @@ import FSSQLSession
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 import FSTables
 
 /// Runs one CREATE, ALTER or DROP SUBSCRIPTION. It only changes the stored records and the source's slot; the launchers follow.
 final class SubscriptionEditor {
   private let command: Syntax.SubscriptionCommand
-  private let isAlone: Bool
+  private let requireNoBlock: (String) throws -> Void
   private let service: SubscriptionService
   private let session: SessionState
   /// Set once the statement has created a slot.
@@ -24,9 +25,12 @@ final class SubscriptionEditor {
   /// Far from the OIDs of other objects, because clients join `pg_description` by the OID alone.
   private static let firstOID: OID = 1_900_000_000
 
-  init(_ command: Syntax.SubscriptionCommand, isAlone: Bool, _ service: SubscriptionService, _ session: SessionState) {
+  init(
+    _ command: Syntax.SubscriptionCommand, requireNoBlock: @escaping (String) throws -> Void,
+    _ service: SubscriptionService, _ session: SessionState
+  ) {
     self.command = command
-    self.isAlone = isAlone
+    self.requireNoBlock = requireNoBlock
     self.service = service
     self.session = session
   }
@@ -49,10 +53,6 @@ final class SubscriptionEditor {
       if SQLError(error).state != .statementCompletionUnknown { _ = try? slotCreator?.dropSlot() }
       throw error is PGError ? SQLError(ofSubscription: error) : error
     }
-  }
-
-  private func requireNoBlock(_ subject: String) throws {
-    guard isAlone else { throw SQLError(.activeTransaction, "\(subject) cannot run inside a transaction block") }
   }
 
   private var missing: SQLError { SQLError(.undefinedObject, "subscription \"\(command.name)\" does not exist") }
@@ -101,8 +101,8 @@ final class SubscriptionEditor {
 
   private func setPublications(_ names: [String], of definition: inout SubscriptionDescriptor) throws {
     guard !names.isEmpty else { throw SQLError(.invalidObjectDefinition, "a subscription needs a publication") }
-    var seen: Set<String> = []
-    for name in names where !seen.insert(name).inserted {
+    var seen: Set<Name> = []
+    for name in names where !seen.insert(Name(name)).inserted {
       throw SQLError(.duplicateObject, "publication \"\(name)\" would be in the subscription more than once")
     }
     definition.publications = names
@@ -238,10 +238,10 @@ final class SubscriptionEditor {
     case .dropPublications(let names):
       // This rejects repeated names.
       try setPublications(names, of: &definition)
-      for name in names where !known.contains(name) {
+      for name in names where !known.contains(exactly: name) {
         throw SQLError(.invalidObjectDefinition, "publication \"\(name)\" is not in subscription \"\(command.name)\"")
       }
-      try changePublications(to: known.filter { !names.contains($0) }, of: &definition, store)
+      try changePublications(to: known.filter { !names.contains(exactly: $0) }, of: &definition, store)
     }
     guard definition.slot != nil || !definition.isEnabled else {
       throw SQLError(.objectNotInPrerequisiteState, "an enabled subscription needs a slot name")
@@ -282,7 +282,7 @@ final class SubscriptionEditor {
 
   private func drop(ifExists: Bool) throws {
     guard let store = SubscriptionStore(session),
-      let known = try store.definitions(in: database.oid).first(where: { $0.name == command.name })
+      let known = try store.definitions(in: database.oid).first(where: { $0.name === command.name })
     else {
       guard ifExists else { throw missing }
       return session.notices.add(missing.message + ", skipping")
