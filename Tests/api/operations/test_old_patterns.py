@@ -88,7 +88,19 @@ class OldPatterns(Upgrading):
             site = self.site()
         site.wait(lambda: self.status(site)["cluster_version"] == 3, "the version is recorded")
         self.execute(site, 1, SCHEMA)
+        self.assert_calls_of_pcre2_are_bounded(site)
         self.finalize_and_convert(site)
+
+    def assert_calls_of_pcre2_are_bounded(self, site):
+        """No input here is slow: each only reaches a limit."""
+        items = "'[' || (select string_agg(chr(19968 + 2 * g), '') from generate_series(1, 3000) g) || ']'"
+        # The pattern is invalid, and so never reaches the library.
+        unclosed = "repeat('[a-' || chr(1000000) || ']', 40) || '('"
+        with postgres.connect(site.cluster, 1) as session:
+            self.assertEqual(session.execute(f"select repeat('a', 100000) ~ ({items})").fetchone(), (False,))
+            for expression, message in ((f"repeat('a', 1000000) ~ ({items})", "too many items"), (f"'a' ~ ({unclosed})", "not balanced"),
+                                        (f"'a' ~* ({unclosed})", "too complex")):
+                self.assertRaisesRegex(errors.InvalidRegularExpression, message, session.execute, f"select {expression}")
 
 
 @unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "FS_PREVIOUS_RELEASE is not set")

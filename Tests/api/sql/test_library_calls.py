@@ -47,15 +47,6 @@ class Guards(test_limits.NodeCase):
             self.connection.execute(f"do $$ begin perform 1 {'<' * 5000} 2; end $$")
         self.connection.execute(f"do $$ begin /*{'*' * 5000}*/ perform '{'<' * 5000}'; --{'-' * 5000}\nend $$")
 
-        items = "'[' || (select string_agg(chr(19968 + 2 * g), '') from generate_series(1, 3000) g) || ']'"
-        self.assertIs(self.value(f"repeat('a', 100000) ~ ({items})"), False)
-        self.assertEqual(self.value(f"repeat('a', 1000000) ~ ({items})"), "2201B")
-        # The pattern is invalid, and so never reaches the library.
-        unclosed = "repeat('[a-' || chr(1000000) || ']', 40) || '('"
-        for operator, message in (("~", "not balanced"), ("~*", "too complex")):
-            with self.assertRaisesRegex(Exception, message):
-                self.connection.execute(f"select 'a' {operator} ({unclosed})")
-
     def test_a_slow_password_hash_can_be_stopped(self):
         self.connection.execute("create extension pgcrypto")
         for salt in ("gen_salt('bf', 9)", "gen_salt('xdes', 8191)"):
