@@ -6,8 +6,8 @@ import FSSQLTypes
 package protocol BuiltInCatalog: Sendable {
   var functions: FunctionTable { get }
   func systemTables(of version: PostgresVersion) -> SystemTableSet
-  /// The settings that SHOW ALL lists.
-  var listedSettings: [(name: String, summary: String)] { get }
+  /// Returns the settings that SHOW ALL lists for the current role.
+  func listedSettings(_ session: SessionState) throws -> [(name: String, summary: String)]
 
   /// Returns one vector for each of the columns at these positions. Throws 42501 for a restricted table.
   ///

@@ -8,8 +8,10 @@ package struct SystemCatalog: BuiltInCatalog {
   package init() {}
 
   package var functions: FunctionTable { .builtIn }
-  package var listedSettings: [(name: String, summary: String)] {
-    ParameterListing.names.map { ($0, ParameterListing.summary(of: $0)) }
+
+  package func listedSettings(_ session: SessionState) throws -> [(name: String, summary: String)] {
+    let listing = ParameterListing(session)
+    return try listing.readableNames().map { ($0, listing.summary(of: $0)) }
   }
 
   package func systemTables(of version: PostgresVersion) -> SystemTableSet {

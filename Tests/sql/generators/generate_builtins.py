@@ -43,7 +43,8 @@ QUERIES = {
         from pg_operator order by oid""",
     "casts": "select oid, castsource, casttarget, castfunc, castcontext, castmethod from pg_cast order by oid",
     "parameters": """
-        select name, context, vartype, category, unit, min_val, max_val, array_to_string(enumvals, ',')
+        select name, context, vartype, category, unit, min_val, max_val, array_to_string(enumvals, ','),
+          case when vartype <> 'string' then boot_val end
         from pg_settings order by lower(name) collate "C" """,
     "roles": "select rolname from pg_roles where rolname ~ '^pg_' order by rolname",
 }
@@ -71,7 +72,7 @@ def main():
         tables = {name: list(connection.require(query).rows) for name, query in QUERIES.items()}
         for name, context in HIDDEN_PARAMETERS.items():
             connection.require(f"show {name}")
-            tables["parameters"].append((name, context, *[None] * 6))
+            tables["parameters"].append((name, context, *[None] * 7))
     DIRECTORY.mkdir(parents=True, exist_ok=True)
     for old in DIRECTORY.glob("*.swift"):
         old.unlink()

@@ -2,367 +2,367 @@
 
 extension PostgresRows {
   package static let parameters = #"""
-    allow_in_place_tablespaces;superuser;bool;Developer Options;;;;
-    allow_system_table_mods;superuser;bool;Developer Options;;;;
-    application_name;user;string;Reporting and Logging / What to Log;;;;
-    archive_cleanup_command;sighup;string;Write-Ahead Log / Archive Recovery;;;;
-    archive_command;sighup;string;Write-Ahead Log / Archiving;;;;
-    archive_library;sighup;string;Write-Ahead Log / Archiving;;;;
-    archive_mode;postmaster;enum;Write-Ahead Log / Archiving;;;;always,on,off
-    archive_timeout;sighup;integer;Write-Ahead Log / Archiving;s;0;1073741823;
-    array_nulls;user;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;
-    authentication_timeout;sighup;integer;Connections and Authentication / Authentication;s;1;600;
-    autovacuum;sighup;bool;Autovacuum;;;;
-    autovacuum_analyze_scale_factor;sighup;real;Autovacuum;;0;100;
-    autovacuum_analyze_threshold;sighup;integer;Autovacuum;;0;2147483647;
-    autovacuum_freeze_max_age;postmaster;integer;Autovacuum;;100000;2000000000;
-    autovacuum_max_workers;postmaster;integer;Autovacuum;;1;262143;
-    autovacuum_multixact_freeze_max_age;postmaster;integer;Autovacuum;;10000;2000000000;
-    autovacuum_naptime;sighup;integer;Autovacuum;s;1;2147483;
-    autovacuum_vacuum_cost_delay;sighup;real;Autovacuum;ms;-1;100;
-    autovacuum_vacuum_cost_limit;sighup;integer;Autovacuum;;-1;10000;
-    autovacuum_vacuum_insert_scale_factor;sighup;real;Autovacuum;;0;100;
-    autovacuum_vacuum_insert_threshold;sighup;integer;Autovacuum;;-1;2147483647;
-    autovacuum_vacuum_scale_factor;sighup;real;Autovacuum;;0;100;
-    autovacuum_vacuum_threshold;sighup;integer;Autovacuum;;0;2147483647;
-    autovacuum_work_mem;sighup;integer;Resource Usage / Memory;kB;-1;2147483647;
-    backend_flush_after;user;integer;Resource Usage / Asynchronous Behavior;8kB;0;256;
-    backslash_quote;user;enum;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;safe_encoding,on,off
-    backtrace_functions;superuser;string;Developer Options;;;;
-    bgwriter_delay;sighup;integer;Resource Usage / Background Writer;ms;10;10000;
-    bgwriter_flush_after;sighup;integer;Resource Usage / Background Writer;8kB;0;256;
-    bgwriter_lru_maxpages;sighup;integer;Resource Usage / Background Writer;;0;1073741823;
-    bgwriter_lru_multiplier;sighup;real;Resource Usage / Background Writer;;0;10;
-    block_size;internal;integer;Preset Options;;8192;8192;
-    bonjour;postmaster;bool;Connections and Authentication / Connection Settings;;;;
-    bonjour_name;postmaster;string;Connections and Authentication / Connection Settings;;;;
-    bytea_output;user;enum;Client Connection Defaults / Statement Behavior;;;;escape,hex
-    check_function_bodies;user;bool;Client Connection Defaults / Statement Behavior;;;;
-    checkpoint_completion_target;sighup;real;Write-Ahead Log / Checkpoints;;0;1;
-    checkpoint_flush_after;sighup;integer;Write-Ahead Log / Checkpoints;8kB;0;256;
-    checkpoint_timeout;sighup;integer;Write-Ahead Log / Checkpoints;s;30;86400;
-    checkpoint_warning;sighup;integer;Write-Ahead Log / Checkpoints;s;0;2147483647;
-    client_connection_check_interval;user;integer;Connections and Authentication / Connection Settings;ms;0;2147483647;
-    client_encoding;user;string;Client Connection Defaults / Locale and Formatting;;;;
-    client_min_messages;user;enum;Client Connection Defaults / Statement Behavior;;;;debug5,debug4,debug3,debug2,debug1,log,notice,warning,error
-    cluster_name;postmaster;string;Reporting and Logging / Process Title;;;;
-    commit_delay;superuser;integer;Write-Ahead Log / Settings;;0;100000;
-    commit_siblings;user;integer;Write-Ahead Log / Settings;;0;1000;
-    compute_query_id;superuser;enum;Statistics / Monitoring;;;;auto,regress,on,off
-    config_file;postmaster;string;File Locations;;;;
-    constraint_exclusion;user;enum;Query Tuning / Other Planner Options;;;;partition,on,off
-    cpu_index_tuple_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;
-    cpu_operator_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;
-    cpu_tuple_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;
-    cursor_tuple_fraction;user;real;Query Tuning / Other Planner Options;;0;1;
-    data_checksums;internal;bool;Preset Options;;;;
-    data_directory;postmaster;string;File Locations;;;;
-    data_directory_mode;internal;integer;Preset Options;;0;511;
-    data_sync_retry;postmaster;bool;Error Handling;;;;
-    DateStyle;user;string;Client Connection Defaults / Locale and Formatting;;;;
-    db_user_namespace;sighup;bool;Connections and Authentication / Authentication;;;;
-    deadlock_timeout;superuser;integer;Lock Management;ms;1;2147483647;
-    debug_assertions;internal;bool;Preset Options;;;;
-    debug_discard_caches;superuser;integer;Developer Options;;0;0;
-    debug_pretty_print;user;bool;Reporting and Logging / What to Log;;;;
-    debug_print_parse;user;bool;Reporting and Logging / What to Log;;;;
-    debug_print_plan;user;bool;Reporting and Logging / What to Log;;;;
-    debug_print_rewritten;user;bool;Reporting and Logging / What to Log;;;;
-    default_statistics_target;user;integer;Query Tuning / Other Planner Options;;1;10000;
-    default_table_access_method;user;string;Client Connection Defaults / Statement Behavior;;;;
-    default_tablespace;user;string;Client Connection Defaults / Statement Behavior;;;;
-    default_text_search_config;user;string;Client Connection Defaults / Locale and Formatting;;;;
-    default_toast_compression;user;enum;Client Connection Defaults / Statement Behavior;;;;pglz,lz4
-    default_transaction_deferrable;user;bool;Client Connection Defaults / Statement Behavior;;;;
-    default_transaction_isolation;user;enum;Client Connection Defaults / Statement Behavior;;;;serializable,repeatable read,read committed,read uncommitted
-    default_transaction_read_only;user;bool;Client Connection Defaults / Statement Behavior;;;;
-    dynamic_library_path;superuser;string;Client Connection Defaults / Other Defaults;;;;
-    dynamic_shared_memory_type;postmaster;enum;Resource Usage / Memory;;;;posix,sysv,mmap
-    effective_cache_size;user;integer;Query Tuning / Planner Cost Constants;8kB;1;2147483647;
-    effective_io_concurrency;user;integer;Resource Usage / Asynchronous Behavior;;0;1000;
-    enable_async_append;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_bitmapscan;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_gathermerge;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_hashagg;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_hashjoin;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_incremental_sort;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_indexonlyscan;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_indexscan;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_material;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_memoize;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_mergejoin;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_nestloop;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_parallel_append;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_parallel_hash;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_partition_pruning;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_partitionwise_aggregate;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_partitionwise_join;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_seqscan;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_sort;user;bool;Query Tuning / Planner Method Configuration;;;;
-    enable_tidscan;user;bool;Query Tuning / Planner Method Configuration;;;;
-    escape_string_warning;user;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;
-    event_source;postmaster;string;Reporting and Logging / Where to Log;;;;
-    exit_on_error;user;bool;Error Handling;;;;
-    extension_destdir;superuser;string;File Locations;;;;
-    external_pid_file;postmaster;string;File Locations;;;;
-    extra_float_digits;user;integer;Client Connection Defaults / Locale and Formatting;;-15;3;
-    force_parallel_mode;user;enum;Developer Options;;;;off,on,regress
-    from_collapse_limit;user;integer;Query Tuning / Other Planner Options;;1;2147483647;
-    fsync;sighup;bool;Write-Ahead Log / Settings;;;;
-    full_page_writes;sighup;bool;Write-Ahead Log / Settings;;;;
-    geqo;user;bool;Query Tuning / Genetic Query Optimizer;;;;
-    geqo_effort;user;integer;Query Tuning / Genetic Query Optimizer;;1;10;
-    geqo_generations;user;integer;Query Tuning / Genetic Query Optimizer;;0;2147483647;
-    geqo_pool_size;user;integer;Query Tuning / Genetic Query Optimizer;;0;2147483647;
-    geqo_seed;user;real;Query Tuning / Genetic Query Optimizer;;0;1;
-    geqo_selection_bias;user;real;Query Tuning / Genetic Query Optimizer;;1.5;2;
-    geqo_threshold;user;integer;Query Tuning / Genetic Query Optimizer;;2;2147483647;
-    gin_fuzzy_search_limit;user;integer;Client Connection Defaults / Other Defaults;;0;2147483647;
-    gin_pending_list_limit;user;integer;Client Connection Defaults / Statement Behavior;kB;64;2147483647;
-    hash_mem_multiplier;user;real;Resource Usage / Memory;;1;1000;
-    hba_file;postmaster;string;File Locations;;;;
-    hot_standby;postmaster;bool;Replication / Standby Servers;;;;
-    hot_standby_feedback;sighup;bool;Replication / Standby Servers;;;;
-    huge_page_size;postmaster;integer;Resource Usage / Memory;kB;0;2147483647;
-    huge_pages;postmaster;enum;Resource Usage / Memory;;;;off,on,try
-    ident_file;postmaster;string;File Locations;;;;
-    idle_in_transaction_session_timeout;user;integer;Client Connection Defaults / Statement Behavior;ms;0;2147483647;
-    idle_session_timeout;user;integer;Client Connection Defaults / Statement Behavior;ms;0;2147483647;
-    ignore_checksum_failure;superuser;bool;Developer Options;;;;
-    ignore_invalid_pages;postmaster;bool;Developer Options;;;;
-    ignore_system_indexes;backend;bool;Developer Options;;;;
-    in_hot_standby;internal;bool;Preset Options;;;;
-    integer_datetimes;internal;bool;Preset Options;;;;
-    IntervalStyle;user;enum;Client Connection Defaults / Locale and Formatting;;;;postgres,postgres_verbose,sql_standard,iso_8601
-    jit;user;bool;Query Tuning / Other Planner Options;;;;
-    jit_above_cost;user;real;Query Tuning / Planner Cost Constants;;-1;1.79769e+308;
-    jit_debugging_support;superuser-backend;bool;Developer Options;;;;
-    jit_dump_bitcode;superuser;bool;Developer Options;;;;
-    jit_expressions;user;bool;Developer Options;;;;
-    jit_inline_above_cost;user;real;Query Tuning / Planner Cost Constants;;-1;1.79769e+308;
-    jit_optimize_above_cost;user;real;Query Tuning / Planner Cost Constants;;-1;1.79769e+308;
-    jit_profiling_support;superuser-backend;bool;Developer Options;;;;
-    jit_provider;postmaster;string;Client Connection Defaults / Shared Library Preloading;;;;
-    jit_tuple_deforming;user;bool;Developer Options;;;;
-    join_collapse_limit;user;integer;Query Tuning / Other Planner Options;;1;2147483647;
-    krb_caseins_users;sighup;bool;Connections and Authentication / Authentication;;;;
-    krb_server_keyfile;sighup;string;Connections and Authentication / Authentication;;;;
-    lc_collate;internal;string;Preset Options;;;;
-    lc_ctype;internal;string;Preset Options;;;;
-    lc_messages;superuser;string;Client Connection Defaults / Locale and Formatting;;;;
-    lc_monetary;user;string;Client Connection Defaults / Locale and Formatting;;;;
-    lc_numeric;user;string;Client Connection Defaults / Locale and Formatting;;;;
-    lc_time;user;string;Client Connection Defaults / Locale and Formatting;;;;
-    listen_addresses;postmaster;string;Connections and Authentication / Connection Settings;;;;
-    lo_compat_privileges;superuser;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;
-    local_preload_libraries;user;string;Client Connection Defaults / Shared Library Preloading;;;;
-    lock_timeout;user;integer;Client Connection Defaults / Statement Behavior;ms;0;2147483647;
-    log_autovacuum_min_duration;sighup;integer;Reporting and Logging / What to Log;ms;-1;2147483647;
-    log_checkpoints;sighup;bool;Reporting and Logging / What to Log;;;;
-    log_connections;superuser-backend;bool;Reporting and Logging / What to Log;;;;
-    log_destination;sighup;string;Reporting and Logging / Where to Log;;;;
-    log_directory;sighup;string;Reporting and Logging / Where to Log;;;;
-    log_disconnections;superuser-backend;bool;Reporting and Logging / What to Log;;;;
-    log_duration;superuser;bool;Reporting and Logging / What to Log;;;;
-    log_error_verbosity;superuser;enum;Reporting and Logging / What to Log;;;;terse,default,verbose
-    log_executor_stats;superuser;bool;Statistics / Monitoring;;;;
-    log_file_mode;sighup;integer;Reporting and Logging / Where to Log;;0;511;
-    log_filename;sighup;string;Reporting and Logging / Where to Log;;;;
-    log_hostname;sighup;bool;Reporting and Logging / What to Log;;;;
-    log_line_prefix;sighup;string;Reporting and Logging / What to Log;;;;
-    log_lock_waits;superuser;bool;Reporting and Logging / What to Log;;;;
-    log_min_duration_sample;superuser;integer;Reporting and Logging / When to Log;ms;-1;2147483647;
-    log_min_duration_statement;superuser;integer;Reporting and Logging / When to Log;ms;-1;2147483647;
-    log_min_error_statement;superuser;enum;Reporting and Logging / When to Log;;;;debug5,debug4,debug3,debug2,debug1,info,notice,warning,error,log,fatal,panic
-    log_min_messages;superuser;enum;Reporting and Logging / When to Log;;;;debug5,debug4,debug3,debug2,debug1,info,notice,warning,error,log,fatal,panic
-    log_parameter_max_length;superuser;integer;Reporting and Logging / What to Log;B;-1;1073741823;
-    log_parameter_max_length_on_error;user;integer;Reporting and Logging / What to Log;B;-1;1073741823;
-    log_parser_stats;superuser;bool;Statistics / Monitoring;;;;
-    log_planner_stats;superuser;bool;Statistics / Monitoring;;;;
-    log_recovery_conflict_waits;sighup;bool;Reporting and Logging / What to Log;;;;
-    log_replication_commands;superuser;bool;Reporting and Logging / What to Log;;;;
-    log_rotation_age;sighup;integer;Reporting and Logging / Where to Log;min;0;35791394;
-    log_rotation_size;sighup;integer;Reporting and Logging / Where to Log;kB;0;2097151;
-    log_startup_progress_interval;sighup;integer;Reporting and Logging / When to Log;ms;0;2147483647;
-    log_statement;superuser;enum;Reporting and Logging / What to Log;;;;none,ddl,mod,all
-    log_statement_sample_rate;superuser;real;Reporting and Logging / When to Log;;0;1;
-    log_statement_stats;superuser;bool;Statistics / Monitoring;;;;
-    log_temp_files;superuser;integer;Reporting and Logging / What to Log;kB;-1;2147483647;
-    log_timezone;sighup;string;Reporting and Logging / What to Log;;;;
-    log_transaction_sample_rate;superuser;real;Reporting and Logging / When to Log;;0;1;
-    log_truncate_on_rotation;sighup;bool;Reporting and Logging / Where to Log;;;;
-    logging_collector;postmaster;bool;Reporting and Logging / Where to Log;;;;
-    logical_decoding_work_mem;user;integer;Resource Usage / Memory;kB;64;2147483647;
-    maintenance_io_concurrency;user;integer;Resource Usage / Asynchronous Behavior;;0;1000;
-    maintenance_work_mem;user;integer;Resource Usage / Memory;kB;1024;2147483647;
-    max_connections;postmaster;integer;Connections and Authentication / Connection Settings;;1;262143;
-    max_files_per_process;postmaster;integer;Resource Usage / Kernel Resources;;64;2147483647;
-    max_function_args;internal;integer;Preset Options;;100;100;
-    max_identifier_length;internal;integer;Preset Options;;63;63;
-    max_index_keys;internal;integer;Preset Options;;32;32;
-    max_locks_per_transaction;postmaster;integer;Lock Management;;10;2147483647;
-    max_logical_replication_workers;postmaster;integer;Replication / Subscribers;;0;262143;
-    max_parallel_maintenance_workers;user;integer;Resource Usage / Asynchronous Behavior;;0;1024;
-    max_parallel_workers;user;integer;Resource Usage / Asynchronous Behavior;;0;1024;
-    max_parallel_workers_per_gather;user;integer;Resource Usage / Asynchronous Behavior;;0;1024;
-    max_pred_locks_per_page;sighup;integer;Lock Management;;0;2147483647;
-    max_pred_locks_per_relation;sighup;integer;Lock Management;;-2147483648;2147483647;
-    max_pred_locks_per_transaction;postmaster;integer;Lock Management;;10;2147483647;
-    max_prepared_transactions;postmaster;integer;Resource Usage / Memory;;0;262143;
-    max_replication_slots;postmaster;integer;Replication / Sending Servers;;0;262143;
-    max_slot_wal_keep_size;sighup;integer;Replication / Sending Servers;MB;-1;2147483647;
-    max_stack_depth;superuser;integer;Resource Usage / Memory;kB;100;2147483647;
-    max_standby_archive_delay;sighup;integer;Replication / Standby Servers;ms;-1;2147483647;
-    max_standby_streaming_delay;sighup;integer;Replication / Standby Servers;ms;-1;2147483647;
-    max_sync_workers_per_subscription;sighup;integer;Replication / Subscribers;;0;262143;
-    max_wal_senders;postmaster;integer;Replication / Sending Servers;;0;262143;
-    max_wal_size;sighup;integer;Write-Ahead Log / Checkpoints;MB;2;2147483647;
-    max_worker_processes;postmaster;integer;Resource Usage / Asynchronous Behavior;;0;262143;
-    min_dynamic_shared_memory;postmaster;integer;Resource Usage / Memory;MB;0;2147483647;
-    min_parallel_index_scan_size;user;integer;Query Tuning / Planner Cost Constants;8kB;0;715827882;
-    min_parallel_table_scan_size;user;integer;Query Tuning / Planner Cost Constants;8kB;0;715827882;
-    min_wal_size;sighup;integer;Write-Ahead Log / Checkpoints;MB;2;2147483647;
-    old_snapshot_threshold;postmaster;integer;Resource Usage / Asynchronous Behavior;min;-1;86400;
-    parallel_leader_participation;user;bool;Resource Usage / Asynchronous Behavior;;;;
-    parallel_setup_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;
-    parallel_tuple_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;
-    password_encryption;user;enum;Connections and Authentication / Authentication;;;;md5,scram-sha-256
-    plan_cache_mode;user;enum;Query Tuning / Other Planner Options;;;;auto,force_generic_plan,force_custom_plan
-    port;postmaster;integer;Connections and Authentication / Connection Settings;;1;65535;
-    post_auth_delay;backend;integer;Developer Options;s;0;2147;
-    pre_auth_delay;sighup;integer;Developer Options;s;0;60;
-    primary_conninfo;sighup;string;Replication / Standby Servers;;;;
-    primary_slot_name;sighup;string;Replication / Standby Servers;;;;
-    promote_trigger_file;sighup;string;Replication / Standby Servers;;;;
-    quote_all_identifiers;user;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;
-    random_page_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;
-    recovery_end_command;sighup;string;Write-Ahead Log / Archive Recovery;;;;
-    recovery_init_sync_method;sighup;enum;Error Handling;;;;fsync,syncfs
-    recovery_min_apply_delay;sighup;integer;Replication / Standby Servers;ms;0;2147483647;
-    recovery_prefetch;sighup;enum;Write-Ahead Log / Recovery;;;;off,on,try
-    recovery_target;postmaster;string;Write-Ahead Log / Recovery Target;;;;
-    recovery_target_action;postmaster;enum;Write-Ahead Log / Recovery Target;;;;pause,promote,shutdown
-    recovery_target_inclusive;postmaster;bool;Write-Ahead Log / Recovery Target;;;;
-    recovery_target_lsn;postmaster;string;Write-Ahead Log / Recovery Target;;;;
-    recovery_target_name;postmaster;string;Write-Ahead Log / Recovery Target;;;;
-    recovery_target_time;postmaster;string;Write-Ahead Log / Recovery Target;;;;
-    recovery_target_timeline;postmaster;string;Write-Ahead Log / Recovery Target;;;;
-    recovery_target_xid;postmaster;string;Write-Ahead Log / Recovery Target;;;;
-    recursive_worktable_factor;user;real;Query Tuning / Other Planner Options;;0.001;1e+06;
-    remove_temp_files_after_crash;sighup;bool;Developer Options;;;;
-    restart_after_crash;sighup;bool;Error Handling;;;;
-    restore_command;sighup;string;Write-Ahead Log / Archive Recovery;;;;
-    restrict_nonsystem_relation_kind;user;string;Client Connection Defaults / Statement Behavior;;;;
-    row_security;user;bool;Client Connection Defaults / Statement Behavior;;;;
-    search_path;user;string;Client Connection Defaults / Statement Behavior;;;;
-    segment_size;internal;integer;Preset Options;8kB;131072;131072;
-    seq_page_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;
-    server_encoding;internal;string;Preset Options;;;;
-    server_version;internal;string;Preset Options;;;;
-    server_version_num;internal;integer;Preset Options;;150018;150018;
-    session_preload_libraries;superuser;string;Client Connection Defaults / Shared Library Preloading;;;;
-    session_replication_role;superuser;enum;Client Connection Defaults / Statement Behavior;;;;origin,replica,local
-    shared_buffers;postmaster;integer;Resource Usage / Memory;8kB;16;1073741823;
-    shared_memory_size;internal;integer;Preset Options;MB;0;2147483647;
-    shared_memory_size_in_huge_pages;internal;integer;Preset Options;;-1;2147483647;
-    shared_memory_type;postmaster;enum;Resource Usage / Memory;;;;sysv,mmap
-    shared_preload_libraries;postmaster;string;Client Connection Defaults / Shared Library Preloading;;;;
-    ssl;sighup;bool;Connections and Authentication / SSL;;;;
-    ssl_ca_file;sighup;string;Connections and Authentication / SSL;;;;
-    ssl_cert_file;sighup;string;Connections and Authentication / SSL;;;;
-    ssl_ciphers;sighup;string;Connections and Authentication / SSL;;;;
-    ssl_crl_dir;sighup;string;Connections and Authentication / SSL;;;;
-    ssl_crl_file;sighup;string;Connections and Authentication / SSL;;;;
-    ssl_dh_params_file;sighup;string;Connections and Authentication / SSL;;;;
-    ssl_ecdh_curve;sighup;string;Connections and Authentication / SSL;;;;
-    ssl_key_file;sighup;string;Connections and Authentication / SSL;;;;
-    ssl_library;internal;string;Preset Options;;;;
-    ssl_max_protocol_version;sighup;enum;Connections and Authentication / SSL;;;;,TLSv1,TLSv1.1,TLSv1.2,TLSv1.3
-    ssl_min_protocol_version;sighup;enum;Connections and Authentication / SSL;;;;TLSv1,TLSv1.1,TLSv1.2,TLSv1.3
-    ssl_passphrase_command;sighup;string;Connections and Authentication / SSL;;;;
-    ssl_passphrase_command_supports_reload;sighup;bool;Connections and Authentication / SSL;;;;
-    ssl_prefer_server_ciphers;sighup;bool;Connections and Authentication / SSL;;;;
-    standard_conforming_strings;user;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;
-    statement_timeout;user;integer;Client Connection Defaults / Statement Behavior;ms;0;2147483647;
-    stats_fetch_consistency;user;enum;Statistics / Cumulative Query and Index Statistics;;;;none,cache,snapshot
-    superuser_reserved_connections;postmaster;integer;Connections and Authentication / Connection Settings;;0;262143;
-    synchronize_seqscans;user;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;
-    synchronous_commit;user;enum;Write-Ahead Log / Settings;;;;local,remote_write,remote_apply,on,off
-    synchronous_standby_names;sighup;string;Replication / Primary Server;;;;
-    syslog_facility;sighup;enum;Reporting and Logging / Where to Log;;;;local0,local1,local2,local3,local4,local5,local6,local7
-    syslog_ident;sighup;string;Reporting and Logging / Where to Log;;;;
-    syslog_sequence_numbers;sighup;bool;Reporting and Logging / Where to Log;;;;
-    syslog_split_messages;sighup;bool;Reporting and Logging / Where to Log;;;;
-    tcp_keepalives_count;user;integer;Connections and Authentication / Connection Settings;;0;2147483647;
-    tcp_keepalives_idle;user;integer;Connections and Authentication / Connection Settings;s;0;2147483647;
-    tcp_keepalives_interval;user;integer;Connections and Authentication / Connection Settings;s;0;2147483647;
-    tcp_user_timeout;user;integer;Connections and Authentication / Connection Settings;ms;0;2147483647;
-    temp_buffers;user;integer;Resource Usage / Memory;8kB;100;1073741823;
-    temp_file_limit;superuser;integer;Resource Usage / Disk;kB;-1;2147483647;
-    temp_tablespaces;user;string;Client Connection Defaults / Statement Behavior;;;;
-    TimeZone;user;string;Client Connection Defaults / Locale and Formatting;;;;
-    timezone_abbreviations;user;string;Client Connection Defaults / Locale and Formatting;;;;
-    trace_notify;user;bool;Developer Options;;;;
-    trace_recovery_messages;sighup;enum;Developer Options;;;;debug5,debug4,debug3,debug2,debug1,log,notice,warning,error
-    trace_sort;user;bool;Developer Options;;;;
-    track_activities;superuser;bool;Statistics / Cumulative Query and Index Statistics;;;;
-    track_activity_query_size;postmaster;integer;Statistics / Cumulative Query and Index Statistics;B;100;1048576;
-    track_commit_timestamp;postmaster;bool;Replication / Sending Servers;;;;
-    track_counts;superuser;bool;Statistics / Cumulative Query and Index Statistics;;;;
-    track_functions;superuser;enum;Statistics / Cumulative Query and Index Statistics;;;;none,pl,all
-    track_io_timing;superuser;bool;Statistics / Cumulative Query and Index Statistics;;;;
-    track_wal_io_timing;superuser;bool;Statistics / Cumulative Query and Index Statistics;;;;
-    transaction_deferrable;user;bool;Client Connection Defaults / Statement Behavior;;;;
-    transaction_isolation;user;enum;Client Connection Defaults / Statement Behavior;;;;serializable,repeatable read,read committed,read uncommitted
-    transaction_read_only;user;bool;Client Connection Defaults / Statement Behavior;;;;
-    transform_null_equals;user;bool;Version and Platform Compatibility / Other Platforms and Clients;;;;
-    unix_socket_directories;postmaster;string;Connections and Authentication / Connection Settings;;;;
-    unix_socket_group;postmaster;string;Connections and Authentication / Connection Settings;;;;
-    unix_socket_permissions;postmaster;integer;Connections and Authentication / Connection Settings;;0;511;
-    update_process_title;superuser;bool;Reporting and Logging / Process Title;;;;
-    vacuum_cost_delay;user;real;Resource Usage / Cost-Based Vacuum Delay;ms;0;100;
-    vacuum_cost_limit;user;integer;Resource Usage / Cost-Based Vacuum Delay;;1;10000;
-    vacuum_cost_page_dirty;user;integer;Resource Usage / Cost-Based Vacuum Delay;;0;10000;
-    vacuum_cost_page_hit;user;integer;Resource Usage / Cost-Based Vacuum Delay;;0;10000;
-    vacuum_cost_page_miss;user;integer;Resource Usage / Cost-Based Vacuum Delay;;0;10000;
-    vacuum_defer_cleanup_age;sighup;integer;Replication / Primary Server;;0;1000000;
-    vacuum_failsafe_age;user;integer;Client Connection Defaults / Statement Behavior;;0;2100000000;
-    vacuum_freeze_min_age;user;integer;Client Connection Defaults / Statement Behavior;;0;1000000000;
-    vacuum_freeze_table_age;user;integer;Client Connection Defaults / Statement Behavior;;0;2000000000;
-    vacuum_multixact_failsafe_age;user;integer;Client Connection Defaults / Statement Behavior;;0;2100000000;
-    vacuum_multixact_freeze_min_age;user;integer;Client Connection Defaults / Statement Behavior;;0;1000000000;
-    vacuum_multixact_freeze_table_age;user;integer;Client Connection Defaults / Statement Behavior;;0;2000000000;
-    wal_block_size;internal;integer;Preset Options;;8192;8192;
-    wal_buffers;postmaster;integer;Write-Ahead Log / Settings;8kB;-1;262143;
-    wal_compression;superuser;enum;Write-Ahead Log / Settings;;;;pglz,lz4,zstd,on,off
-    wal_consistency_checking;superuser;string;Developer Options;;;;
-    wal_decode_buffer_size;postmaster;integer;Write-Ahead Log / Recovery;B;65536;1073741823;
-    wal_init_zero;superuser;bool;Write-Ahead Log / Settings;;;;
-    wal_keep_size;sighup;integer;Replication / Sending Servers;MB;0;2147483647;
-    wal_level;postmaster;enum;Write-Ahead Log / Settings;;;;minimal,replica,logical
-    wal_log_hints;postmaster;bool;Write-Ahead Log / Settings;;;;
-    wal_receiver_create_temp_slot;sighup;bool;Replication / Standby Servers;;;;
-    wal_receiver_status_interval;sighup;integer;Replication / Standby Servers;s;0;2147483;
-    wal_receiver_timeout;sighup;integer;Replication / Standby Servers;ms;0;2147483647;
-    wal_recycle;superuser;bool;Write-Ahead Log / Settings;;;;
-    wal_retrieve_retry_interval;sighup;integer;Replication / Standby Servers;ms;1;2147483647;
-    wal_segment_size;internal;integer;Preset Options;B;1048576;1073741824;
-    wal_sender_timeout;user;integer;Replication / Sending Servers;ms;0;2147483647;
-    wal_skip_threshold;user;integer;Write-Ahead Log / Settings;kB;0;2147483647;
-    wal_sync_method;sighup;enum;Write-Ahead Log / Settings;;;;fsync,fdatasync,open_sync,open_datasync
-    wal_writer_delay;sighup;integer;Write-Ahead Log / Settings;ms;1;10000;
-    wal_writer_flush_after;sighup;integer;Write-Ahead Log / Settings;8kB;0;2147483647;
-    work_mem;user;integer;Resource Usage / Memory;kB;64;2147483647;
-    xmlbinary;user;enum;Client Connection Defaults / Statement Behavior;;;;base64,hex
-    xmloption;user;enum;Client Connection Defaults / Statement Behavior;;;;content,document
-    zero_damaged_pages;superuser;bool;Developer Options;;;;
-    default_with_oids;user;;;;;;
-    is_superuser;internal;;;;;;
-    role;user;;;;;;
-    seed;user;;;;;;
-    session_authorization;user;;;;;;
-    sort_mem;user;;;;;;
-    ssl_renegotiation_limit;user;;;;;;
-    vacuum_mem;user;;;;;;
+    allow_in_place_tablespaces;superuser;bool;Developer Options;;;;;off
+    allow_system_table_mods;superuser;bool;Developer Options;;;;;off
+    application_name;user;string;Reporting and Logging / What to Log;;;;;
+    archive_cleanup_command;sighup;string;Write-Ahead Log / Archive Recovery;;;;;
+    archive_command;sighup;string;Write-Ahead Log / Archiving;;;;;
+    archive_library;sighup;string;Write-Ahead Log / Archiving;;;;;
+    archive_mode;postmaster;enum;Write-Ahead Log / Archiving;;;;always,on,off;off
+    archive_timeout;sighup;integer;Write-Ahead Log / Archiving;s;0;1073741823;;0
+    array_nulls;user;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;;on
+    authentication_timeout;sighup;integer;Connections and Authentication / Authentication;s;1;600;;60
+    autovacuum;sighup;bool;Autovacuum;;;;;on
+    autovacuum_analyze_scale_factor;sighup;real;Autovacuum;;0;100;;0.1
+    autovacuum_analyze_threshold;sighup;integer;Autovacuum;;0;2147483647;;50
+    autovacuum_freeze_max_age;postmaster;integer;Autovacuum;;100000;2000000000;;200000000
+    autovacuum_max_workers;postmaster;integer;Autovacuum;;1;262143;;3
+    autovacuum_multixact_freeze_max_age;postmaster;integer;Autovacuum;;10000;2000000000;;400000000
+    autovacuum_naptime;sighup;integer;Autovacuum;s;1;2147483;;60
+    autovacuum_vacuum_cost_delay;sighup;real;Autovacuum;ms;-1;100;;2
+    autovacuum_vacuum_cost_limit;sighup;integer;Autovacuum;;-1;10000;;-1
+    autovacuum_vacuum_insert_scale_factor;sighup;real;Autovacuum;;0;100;;0.2
+    autovacuum_vacuum_insert_threshold;sighup;integer;Autovacuum;;-1;2147483647;;1000
+    autovacuum_vacuum_scale_factor;sighup;real;Autovacuum;;0;100;;0.2
+    autovacuum_vacuum_threshold;sighup;integer;Autovacuum;;0;2147483647;;50
+    autovacuum_work_mem;sighup;integer;Resource Usage / Memory;kB;-1;2147483647;;-1
+    backend_flush_after;user;integer;Resource Usage / Asynchronous Behavior;8kB;0;256;;0
+    backslash_quote;user;enum;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;safe_encoding,on,off;safe_encoding
+    backtrace_functions;superuser;string;Developer Options;;;;;
+    bgwriter_delay;sighup;integer;Resource Usage / Background Writer;ms;10;10000;;200
+    bgwriter_flush_after;sighup;integer;Resource Usage / Background Writer;8kB;0;256;;64
+    bgwriter_lru_maxpages;sighup;integer;Resource Usage / Background Writer;;0;1073741823;;100
+    bgwriter_lru_multiplier;sighup;real;Resource Usage / Background Writer;;0;10;;2
+    block_size;internal;integer;Preset Options;;8192;8192;;8192
+    bonjour;postmaster;bool;Connections and Authentication / Connection Settings;;;;;off
+    bonjour_name;postmaster;string;Connections and Authentication / Connection Settings;;;;;
+    bytea_output;user;enum;Client Connection Defaults / Statement Behavior;;;;escape,hex;hex
+    check_function_bodies;user;bool;Client Connection Defaults / Statement Behavior;;;;;on
+    checkpoint_completion_target;sighup;real;Write-Ahead Log / Checkpoints;;0;1;;0.9
+    checkpoint_flush_after;sighup;integer;Write-Ahead Log / Checkpoints;8kB;0;256;;32
+    checkpoint_timeout;sighup;integer;Write-Ahead Log / Checkpoints;s;30;86400;;300
+    checkpoint_warning;sighup;integer;Write-Ahead Log / Checkpoints;s;0;2147483647;;30
+    client_connection_check_interval;user;integer;Connections and Authentication / Connection Settings;ms;0;2147483647;;0
+    client_encoding;user;string;Client Connection Defaults / Locale and Formatting;;;;;
+    client_min_messages;user;enum;Client Connection Defaults / Statement Behavior;;;;debug5,debug4,debug3,debug2,debug1,log,notice,warning,error;notice
+    cluster_name;postmaster;string;Reporting and Logging / Process Title;;;;;
+    commit_delay;superuser;integer;Write-Ahead Log / Settings;;0;100000;;0
+    commit_siblings;user;integer;Write-Ahead Log / Settings;;0;1000;;5
+    compute_query_id;superuser;enum;Statistics / Monitoring;;;;auto,regress,on,off;auto
+    config_file;postmaster;string;File Locations;;;;;
+    constraint_exclusion;user;enum;Query Tuning / Other Planner Options;;;;partition,on,off;partition
+    cpu_index_tuple_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;;0.005
+    cpu_operator_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;;0.0025
+    cpu_tuple_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;;0.01
+    cursor_tuple_fraction;user;real;Query Tuning / Other Planner Options;;0;1;;0.1
+    data_checksums;internal;bool;Preset Options;;;;;off
+    data_directory;postmaster;string;File Locations;;;;;
+    data_directory_mode;internal;integer;Preset Options;;0;511;;448
+    data_sync_retry;postmaster;bool;Error Handling;;;;;off
+    DateStyle;user;string;Client Connection Defaults / Locale and Formatting;;;;;
+    db_user_namespace;sighup;bool;Connections and Authentication / Authentication;;;;;off
+    deadlock_timeout;superuser;integer;Lock Management;ms;1;2147483647;;1000
+    debug_assertions;internal;bool;Preset Options;;;;;off
+    debug_discard_caches;superuser;integer;Developer Options;;0;0;;0
+    debug_pretty_print;user;bool;Reporting and Logging / What to Log;;;;;on
+    debug_print_parse;user;bool;Reporting and Logging / What to Log;;;;;off
+    debug_print_plan;user;bool;Reporting and Logging / What to Log;;;;;off
+    debug_print_rewritten;user;bool;Reporting and Logging / What to Log;;;;;off
+    default_statistics_target;user;integer;Query Tuning / Other Planner Options;;1;10000;;100
+    default_table_access_method;user;string;Client Connection Defaults / Statement Behavior;;;;;
+    default_tablespace;user;string;Client Connection Defaults / Statement Behavior;;;;;
+    default_text_search_config;user;string;Client Connection Defaults / Locale and Formatting;;;;;
+    default_toast_compression;user;enum;Client Connection Defaults / Statement Behavior;;;;pglz,lz4;pglz
+    default_transaction_deferrable;user;bool;Client Connection Defaults / Statement Behavior;;;;;off
+    default_transaction_isolation;user;enum;Client Connection Defaults / Statement Behavior;;;;serializable,repeatable read,read committed,read uncommitted;read committed
+    default_transaction_read_only;user;bool;Client Connection Defaults / Statement Behavior;;;;;off
+    dynamic_library_path;superuser;string;Client Connection Defaults / Other Defaults;;;;;
+    dynamic_shared_memory_type;postmaster;enum;Resource Usage / Memory;;;;posix,sysv,mmap;posix
+    effective_cache_size;user;integer;Query Tuning / Planner Cost Constants;8kB;1;2147483647;;524288
+    effective_io_concurrency;user;integer;Resource Usage / Asynchronous Behavior;;0;1000;;1
+    enable_async_append;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_bitmapscan;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_gathermerge;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_hashagg;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_hashjoin;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_incremental_sort;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_indexonlyscan;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_indexscan;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_material;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_memoize;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_mergejoin;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_nestloop;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_parallel_append;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_parallel_hash;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_partition_pruning;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_partitionwise_aggregate;user;bool;Query Tuning / Planner Method Configuration;;;;;off
+    enable_partitionwise_join;user;bool;Query Tuning / Planner Method Configuration;;;;;off
+    enable_seqscan;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_sort;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    enable_tidscan;user;bool;Query Tuning / Planner Method Configuration;;;;;on
+    escape_string_warning;user;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;;on
+    event_source;postmaster;string;Reporting and Logging / Where to Log;;;;;
+    exit_on_error;user;bool;Error Handling;;;;;off
+    extension_destdir;superuser;string;File Locations;;;;;
+    external_pid_file;postmaster;string;File Locations;;;;;
+    extra_float_digits;user;integer;Client Connection Defaults / Locale and Formatting;;-15;3;;1
+    force_parallel_mode;user;enum;Developer Options;;;;off,on,regress;off
+    from_collapse_limit;user;integer;Query Tuning / Other Planner Options;;1;2147483647;;8
+    fsync;sighup;bool;Write-Ahead Log / Settings;;;;;on
+    full_page_writes;sighup;bool;Write-Ahead Log / Settings;;;;;on
+    geqo;user;bool;Query Tuning / Genetic Query Optimizer;;;;;on
+    geqo_effort;user;integer;Query Tuning / Genetic Query Optimizer;;1;10;;5
+    geqo_generations;user;integer;Query Tuning / Genetic Query Optimizer;;0;2147483647;;0
+    geqo_pool_size;user;integer;Query Tuning / Genetic Query Optimizer;;0;2147483647;;0
+    geqo_seed;user;real;Query Tuning / Genetic Query Optimizer;;0;1;;0
+    geqo_selection_bias;user;real;Query Tuning / Genetic Query Optimizer;;1.5;2;;2
+    geqo_threshold;user;integer;Query Tuning / Genetic Query Optimizer;;2;2147483647;;12
+    gin_fuzzy_search_limit;user;integer;Client Connection Defaults / Other Defaults;;0;2147483647;;0
+    gin_pending_list_limit;user;integer;Client Connection Defaults / Statement Behavior;kB;64;2147483647;;4096
+    hash_mem_multiplier;user;real;Resource Usage / Memory;;1;1000;;2
+    hba_file;postmaster;string;File Locations;;;;;
+    hot_standby;postmaster;bool;Replication / Standby Servers;;;;;on
+    hot_standby_feedback;sighup;bool;Replication / Standby Servers;;;;;off
+    huge_page_size;postmaster;integer;Resource Usage / Memory;kB;0;2147483647;;0
+    huge_pages;postmaster;enum;Resource Usage / Memory;;;;off,on,try;try
+    ident_file;postmaster;string;File Locations;;;;;
+    idle_in_transaction_session_timeout;user;integer;Client Connection Defaults / Statement Behavior;ms;0;2147483647;;0
+    idle_session_timeout;user;integer;Client Connection Defaults / Statement Behavior;ms;0;2147483647;;0
+    ignore_checksum_failure;superuser;bool;Developer Options;;;;;off
+    ignore_invalid_pages;postmaster;bool;Developer Options;;;;;off
+    ignore_system_indexes;backend;bool;Developer Options;;;;;off
+    in_hot_standby;internal;bool;Preset Options;;;;;off
+    integer_datetimes;internal;bool;Preset Options;;;;;on
+    IntervalStyle;user;enum;Client Connection Defaults / Locale and Formatting;;;;postgres,postgres_verbose,sql_standard,iso_8601;postgres
+    jit;user;bool;Query Tuning / Other Planner Options;;;;;on
+    jit_above_cost;user;real;Query Tuning / Planner Cost Constants;;-1;1.79769e+308;;100000
+    jit_debugging_support;superuser-backend;bool;Developer Options;;;;;off
+    jit_dump_bitcode;superuser;bool;Developer Options;;;;;off
+    jit_expressions;user;bool;Developer Options;;;;;on
+    jit_inline_above_cost;user;real;Query Tuning / Planner Cost Constants;;-1;1.79769e+308;;500000
+    jit_optimize_above_cost;user;real;Query Tuning / Planner Cost Constants;;-1;1.79769e+308;;500000
+    jit_profiling_support;superuser-backend;bool;Developer Options;;;;;off
+    jit_provider;postmaster;string;Client Connection Defaults / Shared Library Preloading;;;;;
+    jit_tuple_deforming;user;bool;Developer Options;;;;;on
+    join_collapse_limit;user;integer;Query Tuning / Other Planner Options;;1;2147483647;;8
+    krb_caseins_users;sighup;bool;Connections and Authentication / Authentication;;;;;off
+    krb_server_keyfile;sighup;string;Connections and Authentication / Authentication;;;;;
+    lc_collate;internal;string;Preset Options;;;;;
+    lc_ctype;internal;string;Preset Options;;;;;
+    lc_messages;superuser;string;Client Connection Defaults / Locale and Formatting;;;;;
+    lc_monetary;user;string;Client Connection Defaults / Locale and Formatting;;;;;
+    lc_numeric;user;string;Client Connection Defaults / Locale and Formatting;;;;;
+    lc_time;user;string;Client Connection Defaults / Locale and Formatting;;;;;
+    listen_addresses;postmaster;string;Connections and Authentication / Connection Settings;;;;;
+    lo_compat_privileges;superuser;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;;off
+    local_preload_libraries;user;string;Client Connection Defaults / Shared Library Preloading;;;;;
+    lock_timeout;user;integer;Client Connection Defaults / Statement Behavior;ms;0;2147483647;;0
+    log_autovacuum_min_duration;sighup;integer;Reporting and Logging / What to Log;ms;-1;2147483647;;600000
+    log_checkpoints;sighup;bool;Reporting and Logging / What to Log;;;;;on
+    log_connections;superuser-backend;bool;Reporting and Logging / What to Log;;;;;off
+    log_destination;sighup;string;Reporting and Logging / Where to Log;;;;;
+    log_directory;sighup;string;Reporting and Logging / Where to Log;;;;;
+    log_disconnections;superuser-backend;bool;Reporting and Logging / What to Log;;;;;off
+    log_duration;superuser;bool;Reporting and Logging / What to Log;;;;;off
+    log_error_verbosity;superuser;enum;Reporting and Logging / What to Log;;;;terse,default,verbose;default
+    log_executor_stats;superuser;bool;Statistics / Monitoring;;;;;off
+    log_file_mode;sighup;integer;Reporting and Logging / Where to Log;;0;511;;384
+    log_filename;sighup;string;Reporting and Logging / Where to Log;;;;;
+    log_hostname;sighup;bool;Reporting and Logging / What to Log;;;;;off
+    log_line_prefix;sighup;string;Reporting and Logging / What to Log;;;;;
+    log_lock_waits;superuser;bool;Reporting and Logging / What to Log;;;;;off
+    log_min_duration_sample;superuser;integer;Reporting and Logging / When to Log;ms;-1;2147483647;;-1
+    log_min_duration_statement;superuser;integer;Reporting and Logging / When to Log;ms;-1;2147483647;;-1
+    log_min_error_statement;superuser;enum;Reporting and Logging / When to Log;;;;debug5,debug4,debug3,debug2,debug1,info,notice,warning,error,log,fatal,panic;error
+    log_min_messages;superuser;enum;Reporting and Logging / When to Log;;;;debug5,debug4,debug3,debug2,debug1,info,notice,warning,error,log,fatal,panic;warning
+    log_parameter_max_length;superuser;integer;Reporting and Logging / What to Log;B;-1;1073741823;;-1
+    log_parameter_max_length_on_error;user;integer;Reporting and Logging / What to Log;B;-1;1073741823;;0
+    log_parser_stats;superuser;bool;Statistics / Monitoring;;;;;off
+    log_planner_stats;superuser;bool;Statistics / Monitoring;;;;;off
+    log_recovery_conflict_waits;sighup;bool;Reporting and Logging / What to Log;;;;;off
+    log_replication_commands;superuser;bool;Reporting and Logging / What to Log;;;;;off
+    log_rotation_age;sighup;integer;Reporting and Logging / Where to Log;min;0;35791394;;1440
+    log_rotation_size;sighup;integer;Reporting and Logging / Where to Log;kB;0;2097151;;10240
+    log_startup_progress_interval;sighup;integer;Reporting and Logging / When to Log;ms;0;2147483647;;10000
+    log_statement;superuser;enum;Reporting and Logging / What to Log;;;;none,ddl,mod,all;none
+    log_statement_sample_rate;superuser;real;Reporting and Logging / When to Log;;0;1;;1
+    log_statement_stats;superuser;bool;Statistics / Monitoring;;;;;off
+    log_temp_files;superuser;integer;Reporting and Logging / What to Log;kB;-1;2147483647;;-1
+    log_timezone;sighup;string;Reporting and Logging / What to Log;;;;;
+    log_transaction_sample_rate;superuser;real;Reporting and Logging / When to Log;;0;1;;0
+    log_truncate_on_rotation;sighup;bool;Reporting and Logging / Where to Log;;;;;off
+    logging_collector;postmaster;bool;Reporting and Logging / Where to Log;;;;;off
+    logical_decoding_work_mem;user;integer;Resource Usage / Memory;kB;64;2147483647;;65536
+    maintenance_io_concurrency;user;integer;Resource Usage / Asynchronous Behavior;;0;1000;;10
+    maintenance_work_mem;user;integer;Resource Usage / Memory;kB;1024;2147483647;;65536
+    max_connections;postmaster;integer;Connections and Authentication / Connection Settings;;1;262143;;100
+    max_files_per_process;postmaster;integer;Resource Usage / Kernel Resources;;64;2147483647;;1000
+    max_function_args;internal;integer;Preset Options;;100;100;;100
+    max_identifier_length;internal;integer;Preset Options;;63;63;;63
+    max_index_keys;internal;integer;Preset Options;;32;32;;32
+    max_locks_per_transaction;postmaster;integer;Lock Management;;10;2147483647;;64
+    max_logical_replication_workers;postmaster;integer;Replication / Subscribers;;0;262143;;4
+    max_parallel_maintenance_workers;user;integer;Resource Usage / Asynchronous Behavior;;0;1024;;2
+    max_parallel_workers;user;integer;Resource Usage / Asynchronous Behavior;;0;1024;;8
+    max_parallel_workers_per_gather;user;integer;Resource Usage / Asynchronous Behavior;;0;1024;;2
+    max_pred_locks_per_page;sighup;integer;Lock Management;;0;2147483647;;2
+    max_pred_locks_per_relation;sighup;integer;Lock Management;;-2147483648;2147483647;;-2
+    max_pred_locks_per_transaction;postmaster;integer;Lock Management;;10;2147483647;;64
+    max_prepared_transactions;postmaster;integer;Resource Usage / Memory;;0;262143;;0
+    max_replication_slots;postmaster;integer;Replication / Sending Servers;;0;262143;;10
+    max_slot_wal_keep_size;sighup;integer;Replication / Sending Servers;MB;-1;2147483647;;-1
+    max_stack_depth;superuser;integer;Resource Usage / Memory;kB;100;2147483647;;100
+    max_standby_archive_delay;sighup;integer;Replication / Standby Servers;ms;-1;2147483647;;30000
+    max_standby_streaming_delay;sighup;integer;Replication / Standby Servers;ms;-1;2147483647;;30000
+    max_sync_workers_per_subscription;sighup;integer;Replication / Subscribers;;0;262143;;2
+    max_wal_senders;postmaster;integer;Replication / Sending Servers;;0;262143;;10
+    max_wal_size;sighup;integer;Write-Ahead Log / Checkpoints;MB;2;2147483647;;1024
+    max_worker_processes;postmaster;integer;Resource Usage / Asynchronous Behavior;;0;262143;;8
+    min_dynamic_shared_memory;postmaster;integer;Resource Usage / Memory;MB;0;2147483647;;0
+    min_parallel_index_scan_size;user;integer;Query Tuning / Planner Cost Constants;8kB;0;715827882;;64
+    min_parallel_table_scan_size;user;integer;Query Tuning / Planner Cost Constants;8kB;0;715827882;;1024
+    min_wal_size;sighup;integer;Write-Ahead Log / Checkpoints;MB;2;2147483647;;80
+    old_snapshot_threshold;postmaster;integer;Resource Usage / Asynchronous Behavior;min;-1;86400;;-1
+    parallel_leader_participation;user;bool;Resource Usage / Asynchronous Behavior;;;;;on
+    parallel_setup_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;;1000
+    parallel_tuple_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;;0.1
+    password_encryption;user;enum;Connections and Authentication / Authentication;;;;md5,scram-sha-256;scram-sha-256
+    plan_cache_mode;user;enum;Query Tuning / Other Planner Options;;;;auto,force_generic_plan,force_custom_plan;auto
+    port;postmaster;integer;Connections and Authentication / Connection Settings;;1;65535;;5432
+    post_auth_delay;backend;integer;Developer Options;s;0;2147;;0
+    pre_auth_delay;sighup;integer;Developer Options;s;0;60;;0
+    primary_conninfo;sighup;string;Replication / Standby Servers;;;;;
+    primary_slot_name;sighup;string;Replication / Standby Servers;;;;;
+    promote_trigger_file;sighup;string;Replication / Standby Servers;;;;;
+    quote_all_identifiers;user;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;;off
+    random_page_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;;4
+    recovery_end_command;sighup;string;Write-Ahead Log / Archive Recovery;;;;;
+    recovery_init_sync_method;sighup;enum;Error Handling;;;;fsync,syncfs;fsync
+    recovery_min_apply_delay;sighup;integer;Replication / Standby Servers;ms;0;2147483647;;0
+    recovery_prefetch;sighup;enum;Write-Ahead Log / Recovery;;;;off,on,try;try
+    recovery_target;postmaster;string;Write-Ahead Log / Recovery Target;;;;;
+    recovery_target_action;postmaster;enum;Write-Ahead Log / Recovery Target;;;;pause,promote,shutdown;pause
+    recovery_target_inclusive;postmaster;bool;Write-Ahead Log / Recovery Target;;;;;on
+    recovery_target_lsn;postmaster;string;Write-Ahead Log / Recovery Target;;;;;
+    recovery_target_name;postmaster;string;Write-Ahead Log / Recovery Target;;;;;
+    recovery_target_time;postmaster;string;Write-Ahead Log / Recovery Target;;;;;
+    recovery_target_timeline;postmaster;string;Write-Ahead Log / Recovery Target;;;;;
+    recovery_target_xid;postmaster;string;Write-Ahead Log / Recovery Target;;;;;
+    recursive_worktable_factor;user;real;Query Tuning / Other Planner Options;;0.001;1e+06;;10
+    remove_temp_files_after_crash;sighup;bool;Developer Options;;;;;on
+    restart_after_crash;sighup;bool;Error Handling;;;;;on
+    restore_command;sighup;string;Write-Ahead Log / Archive Recovery;;;;;
+    restrict_nonsystem_relation_kind;user;string;Client Connection Defaults / Statement Behavior;;;;;
+    row_security;user;bool;Client Connection Defaults / Statement Behavior;;;;;on
+    search_path;user;string;Client Connection Defaults / Statement Behavior;;;;;
+    segment_size;internal;integer;Preset Options;8kB;131072;131072;;131072
+    seq_page_cost;user;real;Query Tuning / Planner Cost Constants;;0;1.79769e+308;;1
+    server_encoding;internal;string;Preset Options;;;;;
+    server_version;internal;string;Preset Options;;;;;
+    server_version_num;internal;integer;Preset Options;;150018;150018;;150018
+    session_preload_libraries;superuser;string;Client Connection Defaults / Shared Library Preloading;;;;;
+    session_replication_role;superuser;enum;Client Connection Defaults / Statement Behavior;;;;origin,replica,local;origin
+    shared_buffers;postmaster;integer;Resource Usage / Memory;8kB;16;1073741823;;16384
+    shared_memory_size;internal;integer;Preset Options;MB;0;2147483647;;0
+    shared_memory_size_in_huge_pages;internal;integer;Preset Options;;-1;2147483647;;-1
+    shared_memory_type;postmaster;enum;Resource Usage / Memory;;;;sysv,mmap;mmap
+    shared_preload_libraries;postmaster;string;Client Connection Defaults / Shared Library Preloading;;;;;
+    ssl;sighup;bool;Connections and Authentication / SSL;;;;;off
+    ssl_ca_file;sighup;string;Connections and Authentication / SSL;;;;;
+    ssl_cert_file;sighup;string;Connections and Authentication / SSL;;;;;
+    ssl_ciphers;sighup;string;Connections and Authentication / SSL;;;;;
+    ssl_crl_dir;sighup;string;Connections and Authentication / SSL;;;;;
+    ssl_crl_file;sighup;string;Connections and Authentication / SSL;;;;;
+    ssl_dh_params_file;sighup;string;Connections and Authentication / SSL;;;;;
+    ssl_ecdh_curve;sighup;string;Connections and Authentication / SSL;;;;;
+    ssl_key_file;sighup;string;Connections and Authentication / SSL;;;;;
+    ssl_library;internal;string;Preset Options;;;;;
+    ssl_max_protocol_version;sighup;enum;Connections and Authentication / SSL;;;;,TLSv1,TLSv1.1,TLSv1.2,TLSv1.3;
+    ssl_min_protocol_version;sighup;enum;Connections and Authentication / SSL;;;;TLSv1,TLSv1.1,TLSv1.2,TLSv1.3;TLSv1.2
+    ssl_passphrase_command;sighup;string;Connections and Authentication / SSL;;;;;
+    ssl_passphrase_command_supports_reload;sighup;bool;Connections and Authentication / SSL;;;;;off
+    ssl_prefer_server_ciphers;sighup;bool;Connections and Authentication / SSL;;;;;on
+    standard_conforming_strings;user;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;;on
+    statement_timeout;user;integer;Client Connection Defaults / Statement Behavior;ms;0;2147483647;;0
+    stats_fetch_consistency;user;enum;Statistics / Cumulative Query and Index Statistics;;;;none,cache,snapshot;cache
+    superuser_reserved_connections;postmaster;integer;Connections and Authentication / Connection Settings;;0;262143;;3
+    synchronize_seqscans;user;bool;Version and Platform Compatibility / Previous PostgreSQL Versions;;;;;on
+    synchronous_commit;user;enum;Write-Ahead Log / Settings;;;;local,remote_write,remote_apply,on,off;on
+    synchronous_standby_names;sighup;string;Replication / Primary Server;;;;;
+    syslog_facility;sighup;enum;Reporting and Logging / Where to Log;;;;local0,local1,local2,local3,local4,local5,local6,local7;local0
+    syslog_ident;sighup;string;Reporting and Logging / Where to Log;;;;;
+    syslog_sequence_numbers;sighup;bool;Reporting and Logging / Where to Log;;;;;on
+    syslog_split_messages;sighup;bool;Reporting and Logging / Where to Log;;;;;on
+    tcp_keepalives_count;user;integer;Connections and Authentication / Connection Settings;;0;2147483647;;0
+    tcp_keepalives_idle;user;integer;Connections and Authentication / Connection Settings;s;0;2147483647;;0
+    tcp_keepalives_interval;user;integer;Connections and Authentication / Connection Settings;s;0;2147483647;;0
+    tcp_user_timeout;user;integer;Connections and Authentication / Connection Settings;ms;0;2147483647;;0
+    temp_buffers;user;integer;Resource Usage / Memory;8kB;100;1073741823;;1024
+    temp_file_limit;superuser;integer;Resource Usage / Disk;kB;-1;2147483647;;-1
+    temp_tablespaces;user;string;Client Connection Defaults / Statement Behavior;;;;;
+    TimeZone;user;string;Client Connection Defaults / Locale and Formatting;;;;;
+    timezone_abbreviations;user;string;Client Connection Defaults / Locale and Formatting;;;;;
+    trace_notify;user;bool;Developer Options;;;;;off
+    trace_recovery_messages;sighup;enum;Developer Options;;;;debug5,debug4,debug3,debug2,debug1,log,notice,warning,error;log
+    trace_sort;user;bool;Developer Options;;;;;off
+    track_activities;superuser;bool;Statistics / Cumulative Query and Index Statistics;;;;;on
+    track_activity_query_size;postmaster;integer;Statistics / Cumulative Query and Index Statistics;B;100;1048576;;1024
+    track_commit_timestamp;postmaster;bool;Replication / Sending Servers;;;;;off
+    track_counts;superuser;bool;Statistics / Cumulative Query and Index Statistics;;;;;on
+    track_functions;superuser;enum;Statistics / Cumulative Query and Index Statistics;;;;none,pl,all;none
+    track_io_timing;superuser;bool;Statistics / Cumulative Query and Index Statistics;;;;;off
+    track_wal_io_timing;superuser;bool;Statistics / Cumulative Query and Index Statistics;;;;;off
+    transaction_deferrable;user;bool;Client Connection Defaults / Statement Behavior;;;;;off
+    transaction_isolation;user;enum;Client Connection Defaults / Statement Behavior;;;;serializable,repeatable read,read committed,read uncommitted;read committed
+    transaction_read_only;user;bool;Client Connection Defaults / Statement Behavior;;;;;off
+    transform_null_equals;user;bool;Version and Platform Compatibility / Other Platforms and Clients;;;;;off
+    unix_socket_directories;postmaster;string;Connections and Authentication / Connection Settings;;;;;
+    unix_socket_group;postmaster;string;Connections and Authentication / Connection Settings;;;;;
+    unix_socket_permissions;postmaster;integer;Connections and Authentication / Connection Settings;;0;511;;511
+    update_process_title;superuser;bool;Reporting and Logging / Process Title;;;;;on
+    vacuum_cost_delay;user;real;Resource Usage / Cost-Based Vacuum Delay;ms;0;100;;0
+    vacuum_cost_limit;user;integer;Resource Usage / Cost-Based Vacuum Delay;;1;10000;;200
+    vacuum_cost_page_dirty;user;integer;Resource Usage / Cost-Based Vacuum Delay;;0;10000;;20
+    vacuum_cost_page_hit;user;integer;Resource Usage / Cost-Based Vacuum Delay;;0;10000;;1
+    vacuum_cost_page_miss;user;integer;Resource Usage / Cost-Based Vacuum Delay;;0;10000;;2
+    vacuum_defer_cleanup_age;sighup;integer;Replication / Primary Server;;0;1000000;;0
+    vacuum_failsafe_age;user;integer;Client Connection Defaults / Statement Behavior;;0;2100000000;;1600000000
+    vacuum_freeze_min_age;user;integer;Client Connection Defaults / Statement Behavior;;0;1000000000;;50000000
+    vacuum_freeze_table_age;user;integer;Client Connection Defaults / Statement Behavior;;0;2000000000;;150000000
+    vacuum_multixact_failsafe_age;user;integer;Client Connection Defaults / Statement Behavior;;0;2100000000;;1600000000
+    vacuum_multixact_freeze_min_age;user;integer;Client Connection Defaults / Statement Behavior;;0;1000000000;;5000000
+    vacuum_multixact_freeze_table_age;user;integer;Client Connection Defaults / Statement Behavior;;0;2000000000;;150000000
+    wal_block_size;internal;integer;Preset Options;;8192;8192;;8192
+    wal_buffers;postmaster;integer;Write-Ahead Log / Settings;8kB;-1;262143;;-1
+    wal_compression;superuser;enum;Write-Ahead Log / Settings;;;;pglz,lz4,zstd,on,off;off
+    wal_consistency_checking;superuser;string;Developer Options;;;;;
+    wal_decode_buffer_size;postmaster;integer;Write-Ahead Log / Recovery;B;65536;1073741823;;524288
+    wal_init_zero;superuser;bool;Write-Ahead Log / Settings;;;;;on
+    wal_keep_size;sighup;integer;Replication / Sending Servers;MB;0;2147483647;;0
+    wal_level;postmaster;enum;Write-Ahead Log / Settings;;;;minimal,replica,logical;replica
+    wal_log_hints;postmaster;bool;Write-Ahead Log / Settings;;;;;off
+    wal_receiver_create_temp_slot;sighup;bool;Replication / Standby Servers;;;;;off
+    wal_receiver_status_interval;sighup;integer;Replication / Standby Servers;s;0;2147483;;10
+    wal_receiver_timeout;sighup;integer;Replication / Standby Servers;ms;0;2147483647;;60000
+    wal_recycle;superuser;bool;Write-Ahead Log / Settings;;;;;on
+    wal_retrieve_retry_interval;sighup;integer;Replication / Standby Servers;ms;1;2147483647;;5000
+    wal_segment_size;internal;integer;Preset Options;B;1048576;1073741824;;16777216
+    wal_sender_timeout;user;integer;Replication / Sending Servers;ms;0;2147483647;;60000
+    wal_skip_threshold;user;integer;Write-Ahead Log / Settings;kB;0;2147483647;;2048
+    wal_sync_method;sighup;enum;Write-Ahead Log / Settings;;;;fsync,fdatasync,open_sync,open_datasync;fdatasync
+    wal_writer_delay;sighup;integer;Write-Ahead Log / Settings;ms;1;10000;;200
+    wal_writer_flush_after;sighup;integer;Write-Ahead Log / Settings;8kB;0;2147483647;;128
+    work_mem;user;integer;Resource Usage / Memory;kB;64;2147483647;;4096
+    xmlbinary;user;enum;Client Connection Defaults / Statement Behavior;;;;base64,hex;base64
+    xmloption;user;enum;Client Connection Defaults / Statement Behavior;;;;content,document;content
+    zero_damaged_pages;superuser;bool;Developer Options;;;;;off
+    default_with_oids;user;;;;;;;
+    is_superuser;internal;;;;;;;
+    role;user;;;;;;;
+    seed;user;;;;;;;
+    session_authorization;user;;;;;;;
+    sort_mem;user;;;;;;;
+    ssl_renegotiation_limit;user;;;;;;;
+    vacuum_mem;user;;;;;;;
     """#
 }

@@ -84,7 +84,7 @@ package enum PredefinedRole: String, CaseIterable, Sendable {
   case readAllData = "pg_read_all_data"
   case writeAllData = "pg_write_all_data"
   case monitor = "pg_monitor"
-  /// Everyone can read all settings, so its members need nothing more.
+  /// Reads the parameters that describe the installation, such as `data_directory`.
   case readAllSettings = "pg_read_all_settings"
   /// Sees the sessions and the statements of other users.
   case readAllStatistics = "pg_read_all_stats"

@@ -17,6 +17,8 @@ package enum PostgresBuiltins {
   package static let functions = PostgresRows.read(PostgresRows.functions, as: PostgresFunction.init)
   package static let operators = PostgresRows.read(PostgresRows.operators, as: PostgresOperator.init)
   package static let casts = PostgresRows.read(PostgresRows.casts, as: PostgresCast.init)
+  package static let parameters = PostgresRows.read(
+    PostgresRows.parameters + "\n" + newerParameters, as: PostgresParameter.init)
 
   private static let types = PostgresRows.read(PostgresRows.types, as: PostgresType.init)
   private static let typesByOID = Dictionary(grouping: types, by: \.oid)
@@ -24,12 +26,10 @@ package enum PostgresBuiltins {
   private static let functionsByName = Dictionary(grouping: functions, by: \.name)
   private static let operatorsByName = Dictionary(grouping: operators, by: \.name)
   private static let castsBySource = Dictionary(grouping: casts, by: \.source)
-  private static let parametersByName = Dictionary(
-    grouping: PostgresRows.read(PostgresRows.parameters + "\n" + newerParameters, as: PostgresParameter.init),
-    by: \.name.asciiLowercased)
+  private static let parametersByName = Dictionary(grouping: parameters, by: \.name.asciiLowercased)
   /// The parameters of PostgreSQL 17 that FileStore has, in the form of the generated rows.
   private static let newerParameters =
-    "transaction_timeout;user;integer;Client Connection Defaults / Statement Behavior;ms;0;2147483647;"
+    "transaction_timeout;user;integer;Client Connection Defaults / Statement Behavior;ms;0;2147483647;;0"
   private static let roles = PostgresRows.read(PostgresRows.roles) { $0.text() }
 
   package static func type(_ oid: OID) -> PostgresType? { typesByOID[oid]?.first }

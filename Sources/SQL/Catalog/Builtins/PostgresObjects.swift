@@ -239,7 +239,7 @@ package struct PostgresCast: Sendable {
 
 /// A run-time parameter of PostgreSQL, with its description in `pg_settings`.
 package struct PostgresParameter: Sendable {
-  let name: String
+  package let name: String
   package let context: String
   /// Nil if `pg_settings` and SHOW ALL omit the parameter.
   package let valueType: String?
@@ -248,6 +248,8 @@ package struct PostgresParameter: Sendable {
   package let minimum: String?
   package let maximum: String?
   package let choices: [String]
+  /// In the parameter's unit. It is empty for a string.
+  package let defaultValue: String
 
   /// Whether SET can change the parameter.
   package var isSettable: Bool { context == "user" || context == "superuser" }
@@ -263,6 +265,7 @@ package struct PostgresParameter: Sendable {
     minimum = row.optionalText()
     maximum = row.optionalText()
     choices = row.list()
+    defaultValue = row.text()
   }
 }
 

@@ -363,6 +363,7 @@ package final class SessionAccess {
   /// Like `authorize`, for a plan that was made with a cached catalog. Throws `StaleCatalog` if that explains a denial.
   package func authorize(_ plan: StatementPlan, of statement: PreparedStatement) throws {
     guard !plan.requirements.isEmpty else { return }
+    if session.settings.current.restrictsViews { try checkUsesNoView(plan) }
     var isAllowed = false
     if let (clearance, scope) = statement.clearance(of: plan) {
       isAllowed = try clearance.map { holds($0, in: scope) } == true || clear(plan, of: statement, in: scope)
@@ -374,6 +375,14 @@ package final class SessionAccess {
     {
       try checkDefinitions(for: plan.requirements, in: transaction)
     }
+  }
+
+  /// Implements `restrict_nonsystem_relation_kind`. Throws 55000, or `StaleCatalog` if the name may no longer be that of a view.
+  @inline(never) private func checkUsesNoView(_ plan: StatementPlan) throws {
+    guard let view = plan.requirements.first(where: { $0.object.kind == .view })?.object else { return }
+    let planned = session.transaction.stored
+    guard try session.names().catalog.stored === planned else { throw StaleCatalog() }
+    throw SQLError(.objectNotInPrerequisiteState, "access to non-system view \"\(view.name)\" is restricted")
   }
 
   /// Checks that the privileges apply to a plan whose catalog may be much older than they are.

@@ -508,7 +508,7 @@ final class StatementDispatcher {
     guard name != "all" else {
       return StatementResult(
         tag: "SHOW", columns: ["name", "setting", "description"],
-        rows: try session.node.engine.builtIns.listedSettings.map {
+        rows: try session.node.engine.builtIns.listedSettings(session).map {
           [$0.name, try session.show($0.name).value, $0.summary]
         })
     }

@@ -36,6 +36,7 @@ package final class StatementMonitor: Sendable {
   }
 
   package let usage = UsageStatistics()
+  package let parameters: ServerParameters
   package let transactions = TransactionRegistry()
   let tenants = SessionMutex(TenantSample())
   private let statistics = SessionMutex(StatementStatistics())
@@ -47,7 +48,10 @@ package final class StatementMonitor: Sendable {
 
   package static let slowStatementsMax = 500
 
-  package init(observer: Observer?) { self.observer = observer }
+  package init(parameters: ServerParameters = ServerParameters(), observer: Observer?) {
+    self.parameters = parameters
+    self.observer = observer
+  }
 
   /// When the node has started, its setting `connections`, and a number that stands for its cluster.
   package var node: (startedAt: Int64, connectionsMax: Int, systemIdentifier: UInt64) {

@@ -252,6 +252,12 @@ package final class SessionState: CatalogContext {
 
   // MARK: - Settings
 
+  /// Whether the current role may read a parameter.
+  package func mayShow(_ name: String) throws -> Bool {
+    try !ServerParameters.isPrivileged(name.asciiLowercased) || access.allows { $0.has(.readAllSettings) }
+  }
+
+  /// Returns the canonical name and the value. Throws 42704 or 42501.
   package func show(_ name: String) throws -> (name: String, value: String) {
     let key = name.asciiLowercased
     switch key {
@@ -271,8 +277,22 @@ package final class SessionState: CatalogContext {
     case "transaction_isolation": return (key, openTransaction().isolationLevel.rawValue)
     case "transaction_read_only": return (key, openTransaction().isReadOnly || node.isStandby ? "on" : "off")
     case "transaction_deferrable": return (key, try openTransaction().isDeferrable() ? "on" : "off")
-    default: return try settings.current.get(name)
+    case "seed": return (key, "unavailable")
+    case "sort_mem": return try show("work_mem")
+    case "vacuum_mem": return try show("maintenance_work_mem")
+    default: break
     }
+    guard try mayShow(key) else {
+      throw SQLError(
+        .insufficientPrivilege, "must be superuser or have privileges of pg_read_all_settings to examine \"\(name)\"")
+    }
+    guard let parameter = Self.serverParameter(key) else { return try settings.current.get(name) }
+    return (parameter.name, node.engine.monitor.parameters.value(of: parameter))
+  }
+
+  /// Returns nil unless the lower-case name is that of one of the `ServerParameters`.
+  private static func serverParameter(_ key: String) -> PostgresParameter? {
+    Settings.isDefined(key) || key.utf8.contains(UInt8(ascii: ".")) ? nil : PostgresBuiltins.parameter(named: key)
   }
 
   /// It belongs to a transaction, so this opens one.
@@ -290,8 +310,12 @@ package final class SessionState: CatalogContext {
     }
     if key == "role" || key == "session_authorization" { try access.checkRoleCanChange(key) }
     if key == "session_authorization" { return try access.setAuthorization(to: value, isLocal: isLocal) }
-    // A parameter that FileStore lacks was never set, so it already has its default.
-    if value == nil, !Settings.isDefined(key), PostgresBuiltins.parameter(named: key)?.isSettable == true { return }
+    if let parameter = Self.serverParameter(key), parameter.isSettable {
+      // It cannot change, so it already has its default.
+      guard let value else { return }
+      try access.checkCanSet(key)
+      if node.engine.monitor.parameters.keepsValue(of: parameter, settingItTo: value) { return }
+    }
     if key == "role", let value, value != "none" { try access.checkSetRole(value) }
     let value = value ?? (try? settings.initial.get(name).value) ?? ""
     if key == PostgresVersion.parameterName, PostgresVersion(setting: value) != postgresVersion {

@@ -73,6 +73,8 @@ package final class Settings {
   private(set) var sessionUser: String?
   /// False if a policy is an error instead of a filter.
   private(set) var allowsRowSecurity = true
+  /// Whether `restrict_nonsystem_relation_kind` includes `view`.
+  private(set) var restrictsViews = false
   private(set) var traceParent: TraceParent?
   /// In bytes.
   private(set) var workMemory = min(64 << 20, Settings.constants.workMemoryMax)
@@ -113,6 +115,7 @@ package final class Settings {
     role = other.role
     sessionUser = other.sessionUser
     allowsRowSecurity = other.allowsRowSecurity
+    restrictsViews = other.restrictsViews
     traceParent = other.traceParent
     postgresVersion = other.postgresVersion
     workMemory = other.workMemory
@@ -129,7 +132,7 @@ package final class Settings {
   /// The lower-case names of the parameters for which SET takes several values.
   package static let lists = [
     "datestyle", "filestore.disabled_rules", "local_preload_libraries", "search_path", "session_preload_libraries",
-    "temp_tablespaces",
+    "temp_tablespaces", "restrict_nonsystem_relation_kind",
   ]
   /// The parameters that the session computes.
   private static let computed = [
@@ -137,7 +140,11 @@ package final class Settings {
     "max_connections", "server_version", "session_authorization", "transaction_deferrable", "transaction_isolation",
     "transaction_read_only", "max_wal_senders", "server_version_num", "ssl", "port",
   ]
-  package static let names = (allDefinitions.map(\.name) + computed).sorted { $0.asciiLowercased < $1.asciiLowercased }
+  /// Includes those of `ServerParameters`.
+  package static let names: [String] = {
+    let others: [String] = PostgresBuiltins.parameters.map { $0.name }.filter { !isDefined($0.asciiLowercased) }
+    return (allDefinitions.map(\.name) + computed + others).sorted { $0.asciiLowercased < $1.asciiLowercased }
+  }()
 
   private static let messageLevels = [
     "debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error",
@@ -186,6 +193,7 @@ package final class Settings {
     Definition("plpgsql.variable_conflict", "error") { value in
       ["error", "use_variable", "use_column"].first { $0 == value.asciiLowercased }
     },
+    Definition("restrict_nonsystem_relation_kind", "") { relationKinds(in: $0) == nil ? nil : $0 },
     Definition("row_security", "on", boolean),
     Definition("role", "none") { $0 },
     Definition("log_min_duration_statement", "-1") { $0 == "-1" ? $0 : duration($0) },
@@ -285,6 +293,11 @@ package final class Settings {
     TextFormat.boolean(value).map { $0 ? "on" : "off" }
   }
 
+  private static func relationKinds(in value: String) -> [String]? {
+    let kinds: [String]? = Quoting.identifiers(in: value, separator: ",")?.map { $0.asciiLowercased }
+    return kinds?.allSatisfy { $0 == "view" || $0 == "foreign-table" } == true ? kinds : nil
+  }
+
   @Sendable private static func fraction(_ value: String) -> String? { number(value, in: 0...1) }
 
   private static func integer(_ value: String, in range: ClosedRange<Int>) -> String? {
@@ -346,8 +359,7 @@ package final class Settings {
   }
 
   private static func unknown(_ name: String) -> SQLError {
-    guard PostgresBuiltins.parameter(named: name) == nil else { return .unsupported("the parameter \"\(name)\"") }
-    return SQLError(.undefinedObject, "unrecognized configuration parameter \"\(name)\"")
+    SQLError(.undefinedObject, "unrecognized configuration parameter \"\(name)\"")
   }
 
   /// The error for setting a parameter that has no definition: 0A000 if PostgreSQL would allow it, and otherwise its error.
@@ -451,6 +463,7 @@ package final class Settings {
       planCacheMode = mode == .auto ? Self.constants.automaticPlanCacheMode : mode
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "role": role = canonical == "none" ? sessionUser : canonical
+    case "restrict_nonsystem_relation_kind": restrictsViews = Self.relationKinds(in: canonical)?.contains("view") == true
     case "row_security": allowsRowSecurity = canonical == "on"
     case "statement_timeout": statementTimeout = timeout
     case "traceparent": traceParent = TraceParent(canonical.utf8)

@@ -18,8 +18,8 @@ package final class StaleStatistics: Sendable {
   private let state = SessionMutex(State())
 
   /// Statistics are stale once this many rows, and this share of the table, have changed.
-  private static let changedRowsMin = 500.0
-  private static let changedShare = 0.2
+  static let changedRowsMin = 500.0
+  static let changedShare = 0.2
   private static let tablesMax = 100_000
 
   /// Unless it is enabled, no table ever becomes stale.

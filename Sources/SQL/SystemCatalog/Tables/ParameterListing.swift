@@ -9,11 +9,16 @@ struct ParameterListing {
   init(_ session: SessionState) { self.session = session }
 
   /// As in PostgreSQL, a few parameters such as `role` are not listed.
-  static let names = Settings.names.filter {
+  private static let names = Settings.names.filter {
     PostgresBuiltins.parameter(named: $0).map { $0.valueType != nil } ?? true
   }
 
-  static let table = SystemTable("pg_settings", oid: 12_001) { try names.map(ParameterListing($0.session).row) }
+  static let table = SystemTable("pg_settings", oid: 12_001) { view in
+    let listing = ParameterListing(view.session)
+    return try listing.readableNames().map(listing.row)
+  }
+
+  func readableNames() throws -> [String] { try Self.names.filter(session.mayShow) }
 
   private func row(_ name: String) throws -> SystemTable.Row {
     let parameter = PostgresBuiltins.parameter(named: name)
@@ -30,7 +35,7 @@ struct ParameterListing {
     let choices = parameter?.choices.map(Datum.text) ?? []
     return [
       "name": .text(name), "setting": inBaseUnit(value), "unit": optional(parameter?.unit),
-      "category": .text(parameter?.category ?? "Customized Options"), "short_desc": .text(Self.summary(of: name)),
+      "category": .text(parameter?.category ?? "Customized Options"), "short_desc": .text(summary(of: name)),
       "context": .text(context), "vartype": .text(valueType),
       "source": .text(value != reset ? "session" : session.settings.sources[name.asciiLowercased] ?? "default"),
       "min_val": optional(parameter?.minimum), "max_val": optional(parameter?.maximum),
@@ -40,9 +45,14 @@ struct ParameterListing {
   }
 
   /// Returns one sentence about a parameter.
-  static func summary(of name: String) -> String {
-    if TuningParameters.contains(name) { return withoutEffect }
-    return summaries[name] ?? "Has PostgreSQL's meaning. FileStore supports only this value."
+  func summary(of name: String) -> String {
+    guard Settings.isDefined(name.asciiLowercased) else {
+      return session.node.engine.monitor.parameters.hasEquivalent(name)
+        ? "Shows FileStore's equivalent, and cannot be changed."
+        : "Has no equivalent in FileStore, and cannot be changed."
+    }
+    if TuningParameters.contains(name) { return Self.withoutEffect }
+    return Self.summaries[name] ?? "Has PostgreSQL's meaning. FileStore supports only this value."
   }
 
   private static let withoutEffect = "Is accepted, and has no effect in FileStore."
@@ -103,6 +113,7 @@ struct ParameterListing {
     "max_connections": "The most connections that this node accepts.",
     "max_parallel_workers": "The number of helpers from which a scan starts no further one on its lane.",
     "max_parallel_workers_per_gather": "The most helpers that one scan may have. 0 turns parallel scans off.",
+    "restrict_nonsystem_relation_kind": "With view, a statement that uses a view of a user is an error.",
     "row_security": "If off, a statement that a policy would restrict is an error.",
     "plan_cache_mode": "How closely a plan must fit the values of its parameters.",
     "plpgsql.check_asserts": "Whether ASSERT checks its condition.",

@@ -173,6 +173,7 @@ package enum Boot {
     let systemIdentifier: UInt64 = first.identity.cluster.withUnsafeBytes { stableHash($0) } >> 1
     let settings = SQLSettings(
       limits: edge, catalogBytes: Int(budget.catalogs), systemIdentifier: systemIdentifier,
+      parameters: configuration.postgresParameters(budget, laneCount: laneCount),
       secretKeyFile: SecretKeys.path(in: configuration.ca), sessionLanes: configuration.sessionLanes,
       autoAnalyze: configuration.autoAnalyze, subscriptionFiles: configuration.subscriptionFiles,
       extensionDirectory: configuration.extensionDirectory,

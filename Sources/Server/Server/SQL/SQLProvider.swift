@@ -48,6 +48,8 @@ package struct SQLSettings {
   /// The memory for the catalogs of all lanes, in bytes. Nil selects SQL's default.
   package var catalogBytes: Int?
   package var systemIdentifier: UInt64 = 0
+  /// The values of those parameters of PostgreSQL that have an equivalent among the settings. Never iterated.
+  package var parameters: [String: String] = [:]
   /// The path of the file for `SecretKeys`.
   package var secretKeyFile: String?
   /// The settings of the same names.

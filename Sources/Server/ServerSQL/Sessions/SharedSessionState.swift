@@ -76,7 +76,9 @@ package final class SharedSessionState: SQLProvider {
     traps = TrapLedger(statementBudget.memory)
     trapInjector = settings.faults ? TrapInjector() : nil
     self.auditQueue = auditQueue
-    monitor = StatementMonitor { [latencies] in latencies.record($0, hasFailed: $1) }
+    monitor = StatementMonitor(parameters: ServerParameters(ofNode: settings.parameters)) { [latencies] in
+      latencies.record($0, hasFailed: $1)
+    }
     monitor.node = (Int64(FSRing.wallTime() / 1_000), limits.connectionsMax, settings.systemIdentifier)
     monitor.setSlowThreshold(settings.slowStatement)
   }
