@@ -32,6 +32,7 @@ enum BoundedFunctions {
     collation_key collation_pair collation_value
     icount idx intset ltree2text nlevel subltree subpath text2ltree binary_quantize l2_norm l2_normalize subvector vector_dims vector_norm
     any_value date_add date_subtract to_bin to_oct crc32 crc32c uuidv4 uuidv7 uuid_extract_timestamp uuid_extract_version
+    hashint2 hashint4 hashint8 hashint2extended hashint4extended hashint8extended uuid_hash uuid_hash_extended
     currval lastval nextval pg_notify pg_sleep pg_trigger_depth
     """)
 

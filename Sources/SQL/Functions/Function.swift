@@ -245,6 +245,7 @@ package struct FunctionTable: Sendable {
     table.addArrayFunctions()
     table.addNew(ArrayOrder.add)
     table.addNew(UUIDFields.add)
+    table.addNew(HashFunctions.add)
     table.addAggregates()
     table.addWindowFunctions()
     table.addEnumFunctions()

@@ -161,7 +161,7 @@ class Names(unittest.TestCase):
         self.check_state([
             "set default_with_oids = true",
             "set array_nulls = off", "set temp_tablespaces = a, b", "select point('1,2')",
-            "create text search dictionary d (template = ispell)", "select 'hashmacaddr'::regproc",
+            "create text search dictionary d (template = ispell)", "select 'hashvarlena'::regproc",
             "select a.to_json from author a", "select row('a') ~~ row('b')", "grant pg_read_server_files to admin"], UNSUPPORTED)
 
     def test_messages_use_the_words_of_sql(self):

@@ -55,6 +55,20 @@ extension PostgresBuiltins {
     6388;array_sort;f;i;s;t;f;f;1;0;2277;0;;2277
     6389;array_sort;f;i;s;t;f;f;1;0;2277;0;;2277:i:array,16:i:descending
     6390;array_sort;f;i;s;t;f;f;1;0;2277;0;;2277:i:array,16:i:descending,16:i:nulls_first
+    6413;hashbytea;f;i;s;t;f;f;1;0;23;0;;17
+    6414;hashbyteaextended;f;i;s;t;f;f;1;0;20;0;;17,20
+    6415;hashdate;f;i;s;t;f;f;1;0;23;0;;1082
+    6416;hashdateextended;f;i;s;t;f;f;1;0;20;0;;1082,20
+    6417;hashbool;f;i;s;t;f;f;1;0;23;0;;16
+    6418;hashboolextended;f;i;s;t;f;f;1;0;20;0;;16,20
+    6419;hashxid;f;i;s;t;f;f;1;0;23;0;;28
+    6420;hashxidextended;f;i;s;t;f;f;1;0;20;0;;28,20
+    6421;hashxid8;f;i;s;t;f;f;1;0;23;0;;5069
+    6422;hashxid8extended;f;i;s;t;f;f;1;0;20;0;;5069,20
+    6423;hashcid;f;i;s;t;f;f;1;0;23;0;;29
+    6424;hashcidextended;f;i;s;t;f;f;1;0;20;0;;29,20
+    6425;timestamptz_hash;f;i;s;t;f;f;1;0;23;0;;1184
+    6426;timestamptz_hash_extended;f;i;s;t;f;f;1;0;20;0;;1184,20
     6428;uuidv4;f;v;s;t;f;f;1;0;2950;0;;
     6429;uuidv7;f;v;s;t;f;f;1;0;2950;0;;
     6430;uuidv7;f;v;s;t;f;f;1;0;2950;0;;1186:i:shift

@@ -116,7 +116,8 @@ extension Binder {
   }
 
   /// The built-in functions that release 1.2 lacks. The tests of the upgrade compare the functions of both releases.
-  private static let functionsOfFourthVersion: Set<String> = ["fs_as_of", "fs_last_commit", "fs_snapshot_at"]
+  private static let functionsOfFourthVersion: Set<String> = Set(
+    ["fs_as_of", "fs_last_commit", "fs_snapshot_at"] + HashFunctions.names)
 
   /// The system tables that release 1.2 lacks.
   private static let tablesOfFourthVersion: Set<String> = [

@@ -125,7 +125,7 @@ package struct CollationBinder {
   private static let searches = [
     "~~", "!~~", "^@", "starts_with", "position", "strpos", "replace", "split_part", "string_to_array",
     "string_to_table",
-    "array_remove", "array_replace",
+    "array_remove", "array_replace", "hashbpchar", "hashbpcharextended", "hash_array", "hash_array_extended",
   ]
 
   /// The functions and operators that read `Call.letters`.

@@ -1,15 +1,19 @@
 import FSEncoding
 
-/// The 64-bit hashes by which PostgreSQL places rows in hash partitions. A dump loads each partition separately, so both systems
-/// must agree on them. Equal values have equal hashes, also across the integer types and across the floating-point types.
+/// The 64-bit hashes by which PostgreSQL places rows in hash partitions, and which its hash functions return. A dump loads each partition
+/// separately, so both systems must agree on them. Equal values have equal hashes, also across the integer types and across the
+/// floating-point types. With the seed 0, the lower half is PostgreSQL's 32-bit hash.
 ///
 /// An enum value is the exception: PostgreSQL hashes the OID of its label, which differs between any two databases.
 package struct PortableHash {
   private let seed: UInt64
 
+  package init(seed: UInt64) { self.seed = seed }
+
   /// The hash of partition keys.
   package static var partitioning: PortableHash { PortableHash(seed: 0x7A5B_2236_7996_DCFD) }
 
+  /// Whether a partition key can have the type.
   package static func supports(_ type: SQLType) -> Bool {
     if let element = type.element { return supports(element) }
     if let fields = type.fields { return fields.allSatisfy { supports($0.type) } }
@@ -28,7 +32,8 @@ package struct PortableHash {
     return result
   }
 
-  private func hash(_ value: Datum, of type: SQLType) -> UInt64 {
+  /// Apart from the types that it `supports`, this takes ranges, `tid`, `xid`, `xid8` and `cid`. The hash of null is 0.
+  package func hash(_ value: Datum, of type: SQLType) -> UInt64 {
     switch value {
     case .bool(let isTrue): return hash(integer: isTrue ? 1 : 0)
     case .int(let integer): return hash(integer: type == .date ? Int64(Int32(clamping: integer)) : integer)
@@ -51,8 +56,34 @@ package struct PortableHash {
       var result: UInt64 = 0
       for (part, field) in zip(record.values, record.fields) { result = result &* 31 &+ hash(part, of: field.type) }
       return result
+    case .ranges(let list):
+      let subtype = type.rangeSubtype ?? type
+      guard type.isMultirange else { return hash(span: list.hull, of: subtype) }
+      return list.spans.reduce(1) { $0 &* 31 &+ hash(span: $1, of: subtype) }
     default: return 0
     }
+  }
+
+  /// The hash of an `oidvector` as a whole. In a partition key, it counts as an array.
+  package func hash(oids: [Datum]) -> UInt64 {
+    hash(bytes: oids.flatMap { Self.littleEndian(UInt32(truncatingIfNeeded: $0.isNull ? 0 : $0.int)) })
+  }
+
+  /// Nil stands for the empty range. The flags are those that PostgreSQL stores.
+  private func hash(span: RangeList.Span?, of subtype: SQLType) -> UInt64 {
+    guard let (lower, upper) = span else { return Self.rotatingHalves(hash(integer: 1)) }
+    let lowerFlag: Int64 = lower.side == .belowAll ? 8 : lower.side == .below ? 2 : 0
+    let upperFlag: Int64 = upper.side == .aboveAll ? 16 : upper.side == .above ? 4 : 0
+    let start: UInt64 = hash(integer: lowerFlag | upperFlag) ^ hash(lower.value, of: subtype)
+    return Self.rotatingHalves(start) ^ hash(upper.value, of: subtype)
+  }
+
+  /// Rotates each half by one bit.
+  private static func rotatingHalves(_ value: UInt64) -> UInt64 {
+    let lowestBits: UInt64 = 0x1_0000_0001
+    let carried: UInt64 = (value >> 31) & lowestBits
+    let shifted: UInt64 = (value << 1) & ~lowestBits
+    return shifted | carried
   }
 
   private func hash(bytes: [UInt8]) -> UInt64 {
@@ -70,7 +101,9 @@ package struct PortableHash {
     var bytes: [UInt8] = []
     try? BinaryFormat.append(value, as: type, to: &bytes)
     switch type {
-    case .byte, .lsn: return hash(integer: Self.signed(bytes[...]))
+    case .byte, .lsn, .xid8: return hash(integer: Self.signed(bytes[...]))
+    // Three little-endian words of 16 bits.
+    case .tid: return hash(bytes: bytes.indices.map { bytes[$0 ^ 1] })
     case .timetz: return hash(integer: Self.signed(bytes.prefix(8))) ^ hash(integer: Self.signed(bytes.dropFirst(8)))
     // The family, the length of the mask and the address count.
     case .inet, .cidr: return hash(bytes: Array(bytes.prefix(2)) + Array(bytes.dropFirst(4)))
@@ -94,16 +127,11 @@ package struct PortableHash {
     guard document.kind.isScalar || document.count > 0 else { return seed }
     let arrayMark: UInt64 = 0x4000_0000_4000_0000
     var result = document.kind.isScalar ? arrayMark : 0
-    func add(scalar: UInt64) {
-      // Each half is rotated by one bit.
-      let lowestBits: UInt64 = 0x1_0000_0001
-      let carried: UInt64 = (result >> 31) & lowestBits
-      let shifted: UInt64 = (result << 1) & ~lowestBits
-      result = (shifted | carried) ^ scalar
-    }
+    func add(scalar: UInt64) { result = Self.rotatingHalves(result) ^ scalar }
     func visit(_ value: JSONBView) {
       switch value.kind {
       case .null: add(scalar: seed &+ 1)
+      case .boolean where seed == 0: add(scalar: value.isTrue ? 2 : 4)
       case .boolean: add(scalar: hash(integer: value.isTrue ? 1 : 0))
       case .number: add(scalar: hash(number: value.number))
       case .string: add(scalar: hash(bytes: [UInt8](copying: value.payload)))
