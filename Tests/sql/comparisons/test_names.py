@@ -61,8 +61,8 @@ class Names(unittest.TestCase):
 
     @staticmethod
     def built_in(types):
-        """Enum types have different OIDs in the two servers, and FileStore's access lists are arrays of text."""
-        return [None if oid >= 16_384 else 1009 if oid == 1034 else oid for oid in types]
+        """Only the OIDs below 10000 are the same in the two servers, and FileStore's access lists are arrays of text."""
+        return [None if oid >= 10_000 else 1009 if oid == 1034 else oid for oid in types]
 
     def check_state(self, statements, *states):
         results = ((statement, self.server.run(statement)) for statement in statements)

@@ -17,9 +17,9 @@ final class CatalogObject: Sendable {
   let routine: RoutineDescriptor?
 
   /// The objects that exist without being stored. A row with the same OID takes precedence.
-  static let builtIn: [CatalogEntry] = [
-    .database(.standard), .schema(.system), .schema(.standard), .schema(.information),
-  ]
+  static let builtIn: [CatalogEntry] =
+    [.database(.standard), .schema(.system), .schema(.standard), .schema(.information)]
+    + InformationDomains.all.map(CatalogEntry.type)
 
   /// `others` has the schema of a type, and the `usedTypes`.
   init(row: CatalogRow?, _ entry: CatalogEntry, among others: CatalogIndex) {

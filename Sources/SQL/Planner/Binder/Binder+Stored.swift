@@ -269,6 +269,7 @@ extension Binder {
         ?? name.schema.flatMap { OID($0) }.flatMap { _ in names.catalog.providedType(named: name.name) }
     }
     guard view == nil, let type = try names.findType(name), let object = type.dependency else { return nil }
+    if InformationDomains.oids.contains(object) { try context.require(.fourth, for: "the type \(type.displayName)") }
     var reference = ViewDescriptor.Reference(location: name.location, oid: object)
     if !type.isEnum || type.isDomain { reference.isArrayType = type.isArrayOfDefinition }
     reference.memberName = type.memberName

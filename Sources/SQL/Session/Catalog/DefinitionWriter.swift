@@ -26,6 +26,9 @@ package struct DefinitionWriter {
       throw SQLError(.programLimitExceeded, "the definition is too large")
     }
     if case .object(let oid) = key {
+      guard !InformationDomains.oids.contains(oid) else {
+        throw SQLError.unsupported("changing a domain of information_schema", hint: "Create a domain of your own.")
+      }
       if !mayBeInUse { try session.nested.checkIsUnused(oid) }
       changes.runningScript?.noteWrite(of: oid, in: transaction.stored)
       guard definitions.adopted == nil || oid.isTemporary else { throw SQLError.concurrentSchemaChange }

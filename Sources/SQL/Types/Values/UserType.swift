@@ -66,7 +66,10 @@
 
   package var isRowType: Bool { oid != object }
   package var qualifiedName: String { Quoting.identifier(schemaName) + "." + Quoting.identifier(name) }
-  var displayName: String { schema < 16_384 || schemaName.hasPrefix("pg_") ? Quoting.identifier(name) : qualifiedName }
+  var displayName: String {
+    let isUsuallyVisible = schema < 16_384 && schemaName != "information_schema" || schemaName.hasPrefix("pg_")
+    return isUsuallyVisible ? Quoting.identifier(name) : qualifiedName
+  }
 }
 
 extension UserType.Kind {
