@@ -26,7 +26,8 @@ package struct DiagnosticRequest: Equatable, Sendable {
     package static let workload = Kind(9)
     /// The bytes of stored tables in each of their shards. The `numbers` are table ids.
     package static let tableSizes = Kind(10)
-    /// SQL's counts of scans, writes and transactions. The `numbers` are pairs of OIDs: a database, and a relation or 0.
+    /// SQL's counts of scans, writes and transactions. The `numbers` are pairs of OIDs: a database, and a relation or 0. Without
+    /// any, it has the work of each lane's page cache and log.
     package static let usage = Kind(11)
     /// Sets those counts to zero. The `numbers` are the OID of a database, and optionally that of one relation.
     package static let resetUsage = Kind(12)

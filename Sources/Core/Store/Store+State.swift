@@ -14,6 +14,8 @@ struct StoreState {
   /// Where `PageCache` resumes its searches for idle pages, and for frames of another NUMA node.
   var idleHand = 2
   var exchangeHand = 0
+  /// The accesses that have found their page in memory.
+  var hitCount: UInt64 = 0
   /// The number of calls of `takeFrame`.
   var framesTaken = 0
   var round: UInt64 = 1

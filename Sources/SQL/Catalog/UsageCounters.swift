@@ -5,11 +5,26 @@ import Synchronization
 /// The caller keeps a reference, so counting takes one atomic addition.
 package final class UsageCounters: Sendable {
   package let scans = Atomic<Int>(0)
+  /// The rows that have been read from a whole table, and through an index.
+  package let rowsScanned = Atomic<Int>(0)
+  package let rowsFetched = Atomic<Int>(0)
   package let inserts = Atomic<Int>(0)
   package let updates = Atomic<Int>(0)
   package let deletes = Atomic<Int>(0)
   package let commits = Atomic<Int>(0)
   package let rollbacks = Atomic<Int>(0)
+  package let deadlocks = Atomic<Int>(0)
+  package let temporaryFiles = Atomic<Int>(0)
+  package let temporaryBytes = Atomic<Int>(0)
+  package let sessions = Atomic<Int>(0)
+  /// In microseconds.
+  package let sessionTime = Atomic<Int>(0)
+  package let activeTime = Atomic<Int>(0)
+  package let idleInTransactionTime = Atomic<Int>(0)
+  /// When a session of this node has last reset the database's counters, in microseconds since 2000.
+  package let lastReset = Atomic<Int>(0)
+  /// The rows that had been written when this node last analyzed the table.
+  private let analyzedChanges = Atomic<Int>(0)
   private let analyses = Atomic<Int>(0)
   private let automaticAnalyses = Atomic<Int>(0)
   private let lastAnalysis = Atomic<Int>(0)
@@ -21,6 +36,9 @@ package final class UsageCounters: Sendable {
 
   /// `time` is in microseconds since 2000.
   package func noteAnalysis(at time: Int64, isAutomatic: Bool) {
+    let changes =
+      inserts.load(ordering: .relaxed) &+ updates.load(ordering: .relaxed) &+ deletes.load(ordering: .relaxed)
+    analyzedChanges.store(changes, ordering: .relaxed)
     if isAutomatic {
       automaticAnalyses.wrappingAdd(1, ordering: .relaxed)
       lastAutomaticAnalysis.store(Int(time), ordering: .relaxed)
@@ -30,14 +48,34 @@ package final class UsageCounters: Sendable {
     }
   }
 
+  /// Adds the rows that have been read and written in a relation.
+  package func addRows(of other: UsageCounters) {
+    rowsScanned.wrappingAdd(other.rowsScanned.load(ordering: .relaxed), ordering: .relaxed)
+    rowsFetched.wrappingAdd(other.rowsFetched.load(ordering: .relaxed), ordering: .relaxed)
+    inserts.wrappingAdd(other.inserts.load(ordering: .relaxed), ordering: .relaxed)
+    updates.wrappingAdd(other.updates.load(ordering: .relaxed), ordering: .relaxed)
+    deletes.wrappingAdd(other.deletes.load(ordering: .relaxed), ordering: .relaxed)
+  }
+
   /// Visits each value with its name in reports.
   package func visit(_ body: (String, borrowing Atomic<Int>) -> Void) {
     body("scans", scans)
+    body("seq_tup_read", rowsScanned)
+    body("idx_tup_fetch", rowsFetched)
     body("n_tup_ins", inserts)
     body("n_tup_upd", updates)
     body("n_tup_del", deletes)
     body("xact_commit", commits)
     body("xact_rollback", rollbacks)
+    body("deadlocks", deadlocks)
+    body("temp_files", temporaryFiles)
+    body("temp_bytes", temporaryBytes)
+    body("sessions", sessions)
+    body("session_time", sessionTime)
+    body("active_time", activeTime)
+    body("idle_in_transaction_time", idleInTransactionTime)
+    body("stats_reset", lastReset)
+    body("analyzed_changes", analyzedChanges)
     body("analyze_count", analyses)
     body("autoanalyze_count", automaticAnalyses)
     body("last_analyze", lastAnalysis)

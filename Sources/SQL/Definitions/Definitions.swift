@@ -41,6 +41,12 @@ package struct Definitions: DefinitionCommands {
     try TableAnalyzer(SchemaEditor(session, hasShortSteps: true)).analyze(targets)
   }
 
+  package func changeStatistics(
+    of name: Syntax.Name, _ session: SessionState, _ change: (Relation, inout TableStatistics) throws -> Void
+  ) throws {
+    try TableAnalyzer(SchemaEditor(session)).change(statisticsOf: name, change)
+  }
+
   package func lock(_ tables: [Syntax.Name], mode: TableLockMode, waits: Bool, _ session: SessionState) throws {
     try TableLocker(SchemaEditor(session), mode: mode).lock(tables, waits: waits)
   }

@@ -37,7 +37,7 @@ import FSVectors
     package static let castsToText = Traits(rawValue: 32)
     /// The body checks the domains in a row's fields, whose constraints can call any function of a user.
     package static let checksDomains = Traits(rawValue: 64)
-    /// The body runs a query, as a stable user-defined function may.
+    /// The body runs statements, as a user-defined function of the same volatility may.
     package static let runsStatements = Traits(rawValue: 128)
   }
 

@@ -24,6 +24,11 @@ package protocol DefinitionCommands: Sendable {
   /// Changes roles or privileges.
   func run(_ change: Syntax.AccessChange, _ session: SessionState) throws
   func analyze(_ targets: [Syntax.MaintenanceTarget], _ session: SessionState) throws
+  /// Locks a table as ANALYZE does, and replaces its statistics. The name may also be that of one of its indexes. Throws 42501 unless
+  /// the role could analyze the table, 42P01, 42809 or 55000.
+  func changeStatistics(
+    of name: Syntax.Name, _ session: SessionState, _ change: (Relation, inout TableStatistics) throws -> Void
+  ) throws
   func lock(_ tables: [Syntax.Name], mode: TableLockMode, waits: Bool, _ session: SessionState) throws
   func discardTemporaryObjects(_ session: SessionState) throws
 

@@ -48,7 +48,12 @@ package protocol StorageEnvironment: FunctionContext {
   var spillSpace: MemoryPool { get }
   /// The value of `temp_file_limit` in bytes, or nil if there is no limit.
   var temporaryFileLimit: Int? { get }
+
+  // MARK: Measurements
+
   var traffic: DataTraffic { get set }
+  /// Returns the counters of a table or an index, or with 0 those of the database. That takes a lock, so the caller keeps them.
+  func usage(of relation: OID) -> UsageCounters
 }
 
 /// The owner of a statement's `WriteSet`.

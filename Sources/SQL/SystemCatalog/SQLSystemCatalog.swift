@@ -20,6 +20,7 @@
 // - Builtins/: which of PostgreSQL's built-in objects FileStore implements, and types such as `regprocedure`.
 // - Partitions/: the tables and functions that describe partition trees.
 // - Sizes/: the sizes of tables and indexes, and what a rebuild would save.
+// - Statistics/: lists the statistics of columns, and restores those of a dump (Docs/Decisions/0384).
 // - Inheritance/: the parents of tables, and the columns and checks that come from them.
 // - Routines/: lists and prints the routines, operators and casts that users have created.
 //

@@ -59,6 +59,7 @@ extension FunctionTable {
     StatementFunctions.add(to: &table)
     CollationListing.addFunctions(to: &table)
     table.addNew(ToolFunctions.add)
+    table.addNew(StatisticsImport.addFunctions)
     table.addNew(ExtensionListing.addFunctions)
     return table
   }()

@@ -19,6 +19,8 @@ package struct PageCache {
   package var capacity: Int { store.frames.pointee.framesMax }
   /// The frames that hold no page.
   package var unusedFrames: Int { store.frames.pointee.unusedCount }
+  /// The number of accesses that have found their page in memory.
+  package var hits: UInt64 { store.state.pointee.hitCount }
   package var numaNode: Int { store.frames.pointee.numaNode }
 
   /// The capacity below which the cache cannot shrink now.

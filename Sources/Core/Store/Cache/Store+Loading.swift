@@ -19,6 +19,7 @@ extension Store {
     if let page = resident(pointer, kind, level: level), !isInstrumented || instrument(pointer.page, kind, level: level)
     {
       table[Int(pointer.page.rawValue)].use.noteAccess()
+      state.pointee.hitCount &+= 1
       return page
     }
     isTracingLeaves = false

@@ -1,7 +1,7 @@
 import FSSQLBuiltins
 
 extension PostgresBuiltins {
-  /// The functions of PostgreSQL 16 to 18 that FileStore has. Unlike the other built-in ones, they give way to a user's function with
+  /// The functions of PostgreSQL 16 to 19 that FileStore has. Unlike the other built-in ones, they give way to a user's function with
   /// the same name, because applications for PostgreSQL 15 define many of them.
   package static let newerFunctions = PostgresRows.read(newerFunctionRows, as: PostgresFunction.init)
 
@@ -46,6 +46,8 @@ extension PostgresBuiltins {
     6341;random;f;v;r;t;f;f;1;0;1700;0;;1700:i:min,1700:i:max
     6342;uuid_extract_timestamp;f;i;s;t;t;f;1;0;1184;0;;2950
     6343;uuid_extract_version;f;i;s;t;t;f;1;0;21;0;;2950
+    6362;pg_restore_relation_stats;f;v;u;f;f;f;1;0;16;2276;;2276:v:kwargs
+    6363;pg_restore_attribute_stats;f;v;u;f;f;f;1;0;16;2276;;2276:v:kwargs
     6364;crc32;f;i;s;t;t;f;1;0;20;0;;17
     6365;crc32c;f;i;s;t;t;f;1;0;20;0;;17
     6381;array_reverse;f;i;s;t;f;f;1;0;2277;0;;2277
@@ -55,6 +57,8 @@ extension PostgresBuiltins {
     6388;array_sort;f;i;s;t;f;f;1;0;2277;0;;2277
     6389;array_sort;f;i;s;t;f;f;1;0;2277;0;;2277:i:array,16:i:descending
     6390;array_sort;f;i;s;t;f;f;1;0;2277;0;;2277:i:array,16:i:descending,16:i:nulls_first
+    6397;pg_clear_relation_stats;f;v;u;f;f;f;1;0;2278;0;;25:i:schemaname,25:i:relname
+    6398;pg_clear_attribute_stats;f;v;u;f;f;f;1;0;2278;0;;25:i:schemaname,25:i:relname,25:i:attname,16:i:inherited
     6413;hashbytea;f;i;s;t;f;f;1;0;23;0;;17
     6414;hashbyteaextended;f;i;s;t;f;f;1;0;20;0;;17,20
     6415;hashdate;f;i;s;t;f;f;1;0;23;0;;1082
@@ -72,5 +76,7 @@ extension PostgresBuiltins {
     6428;uuidv4;f;v;s;t;f;f;1;0;2950;0;;
     6429;uuidv7;f;v;s;t;f;f;1;0;2950;0;;
     6430;uuidv7;f;v;s;t;f;f;1;0;2950;0;;1186:i:shift
+    6512;pg_restore_extended_stats;f;v;u;f;f;f;1;0;16;2276;;2276:v:kwargs
+    6513;pg_clear_extended_stats;f;v;u;f;f;f;1;0;2278;0;;25:i:schemaname,25:i:relname,25:i:statistics_schemaname,25:i:statistics_name,16:i:inherited
     """
 }

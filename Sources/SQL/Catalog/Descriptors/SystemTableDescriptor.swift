@@ -57,7 +57,9 @@ package final class SystemTableDescriptor: Sendable {
   /// Whether PostgreSQL implements it as a view.
   package var isView: Bool { oid >= 10_000 }
   /// Whether only superusers may read it, as those that show password verifiers.
-  package var isRestricted: Bool { name == "pg_authid" || name == "pg_shadow" || name == "pg_largeobject" }
+  package var isRestricted: Bool {
+    name == "pg_authid" || name == "pg_shadow" || name == "pg_largeobject" || name == "pg_statistic"
+  }
 }
 
 /// The system tables of one version. Their names are unique across both schemas.

@@ -57,6 +57,35 @@ package struct GroupStatistics: Codable, Sendable {
         commonCombinations = frequencies.mostCommon(count).map { Self.combination(of: rows[$0], sample) }
       }
     }
+    sortDependencies()
+  }
+
+  /// Creates statistics without any measurement, to which those of a dump are added.
+  package init(_ object: OID, keys: [UInt16]) {
+    self.object = object
+    self.keys = keys
+  }
+
+  package mutating func restore(distinctCounts counts: [(keys: [UInt16], count: Double)]) {
+    distinctCounts = counts.map { DistinctCount(keys: $0.keys, count: $0.count) }
+  }
+
+  package mutating func restore(dependencies given: [(determinants: [UInt16], dependent: UInt16, degree: Double)]) {
+    dependencies = given.filter { $0.degree > 0 && $0.determinants.count <= 2 }.map {
+      Dependency(determinants: $0.determinants, dependent: $0.dependent, degree: $0.degree)
+    }
+    sortDependencies()
+  }
+
+  /// Each combination has one value for each key. The most common ones come first.
+  package mutating func restore(combinations given: [(values: [Datum], share: Double, baseShare: Double)]) {
+    precondition(given.allSatisfy { $0.values.count == keys.count }, "a combination has a value for each key")
+    commonCombinations = given.prefix(Self.combinations.max).map {
+      Combination(values: $0.values.map(SampledValue.start(of:)), share: $0.share, baseShare: $0.baseShare)
+    }
+  }
+
+  private mutating func sortDependencies() {
     dependencies.sort { ($0.degree, $1.determinants.count) > ($1.degree, $0.determinants.count) }
   }
 

@@ -3,6 +3,7 @@ import FSSQLTypes
 /// What the planner knows about the rows of a table. It is stored as JSON, so renaming a property changes the format.
 package struct TableStatistics: Codable, Sendable {
   package var table: OID
+  /// Negative if only the statistics of columns have been restored, which needs cluster version 4.
   package var rows: Double
   /// The table's columns, followed by the expressions.
   package var columns: [ColumnStatistics]
@@ -15,6 +16,11 @@ package struct TableStatistics: Codable, Sendable {
     self.rows = rows
     self.columns = columns
   }
+
+  package var knownRows: Double? { rows < 0 ? nil : rows }
+
+  /// Returns the most common values and the most bounds that each of so many columns keeps.
+  package static func detail(columnCount: Int) -> Int { max(1, min(50, 1_600 / max(1, columnCount))) }
 
   /// Expressions are numbered downward from the highest id that a column can have.
   package static func id(ofExpressionAt position: Int) -> UInt16 { .max - UInt16(position) }
@@ -47,6 +53,8 @@ package struct ColumnStatistics: Codable, Sendable {
   package var distinctValues: Double
   /// The mean size of the encodings. It is recorded from cluster version 3 on.
   package var averageBytes: Int?
+  /// Set if the statistics have been restored: PostgreSQL's `n_distinct`, from which `distinctValues` follows.
+  package var restoredDistinct: Double?
   /// The most common values, and the share of all rows that each has, in descending order of that.
   var commonValues: [[UInt8]] = []
   var commonShares: [Double] = []

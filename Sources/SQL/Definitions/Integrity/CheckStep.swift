@@ -78,7 +78,7 @@ final class CheckStep {
 
   private static func work(for table: TableDescriptor, in catalog: StoredCatalog) -> Double {
     guard !table.isPartitioned else { return 0 }
-    return (catalog.statistics(of: table.oid)?.rows ?? rowsDefault) * Double(1 + table.indexes.count)
+    return (catalog.statistics(of: table.oid)?.knownRows ?? rowsDefault) * Double(1 + table.indexes.count)
   }
 
   private func checkCatalog(of database: DatabaseDescriptor) throws {

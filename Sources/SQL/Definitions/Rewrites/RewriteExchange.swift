@@ -86,7 +86,7 @@ struct RewriteExchange {
   /// Divides the statistics of a source among its destinations, which have the same column ids. The planner needs them at once.
   private func estimateStatistics(from source: TableDescriptor) throws {
     guard let target = source.rewrite?.target, let key = target.key,
-      var whole = catalog.stored.statistics(of: source.oid)
+      var whole = catalog.stored.statistics(of: source.oid), whole.knownRows != nil
     else { return }
     whole.groups = nil
     if whole.json.count * target.destinations.count > Self.estimateBytesMax { whole = whole.summary }
@@ -107,6 +107,7 @@ struct RewriteExchange {
       for (position, statistics) in whole.columns.enumerated() {
         let distinct = statistics.id == column ? statistics.distinctValues * share : statistics.distinctValues
         part.columns[position].distinctValues = max(1, min(distinct, part.rows))
+        part.columns[position].restoredDistinct = nil
       }
       // The common values of the key are in other partitions too, where they have a larger share or none.
       if let position = part.columns.firstIndex(where: { $0.id == column }) {

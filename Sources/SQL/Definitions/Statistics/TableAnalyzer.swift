@@ -23,16 +23,49 @@ struct TableAnalyzer {
       targets.isEmpty
       ? editor.names.catalog.tables.map(Relation.table) : try targets.map(resolve).flatMap(withPartitions)
     for case .table(let table) in relations {
-      let objects = [
-        editor.access.securable(guarding: .table(table), editor.names.catalog), Securable(editor.transaction.database),
-      ]
-      if try editor.access.allows({ objects.contains(where: $0.maintains) }) {
+      if try mayMaintain(table) {
         try analyze(table.oid)
       } else {
         editor.notices.add(
           "skipping \"\(table.name)\" --- only table or database owner can analyze it", .warning, severity: .warning)
       }
     }
+  }
+
+  private func mayMaintain(_ table: TableDescriptor) throws -> Bool {
+    let objects = [
+      editor.access.securable(guarding: .table(table), editor.names.catalog), Securable(editor.transaction.database),
+    ]
+    return try editor.access.allows { objects.contains(where: $0.maintains) }
+  }
+
+  /// Implements `DefinitionCommands.changeStatistics`.
+  func change(statisticsOf name: Syntax.Name, _ change: (Relation, inout TableStatistics) throws -> Void) throws {
+    try editor.begin("a change of statistics")
+    try editor.node.require(.fourth, for: "restoring or clearing statistics")
+    if let error = editor.names.missingSchema(of: name) { throw error }
+    let found = try editor.names.relation(name)
+    try editor.access.authorize(editor.names.usage(ofSchemaOf: found, in: editor.transaction.database))
+    let table: TableDescriptor
+    switch found {
+    case .table(let own), .index(_, let own): table = own
+    case .system: throw SQLError.unsupported("changing the statistics of a system table")
+    case .view, .sequence: throw SQLError(.wrongObjectType, "cannot modify statistics for relation \"\(name.name)\"")
+    }
+    guard try mayMaintain(table) else {
+      throw SQLError(.insufficientPrivilege, "permission denied for table \(table.name)")
+    }
+    try editor.lock([.object(table.oid)], SessionLock(.shareUpdateExclusive))
+    guard let relation = editor.names.catalog.relation(found.identity.oid) else { throw SQLError.droppedConcurrently }
+    let old = editor.names.catalog.stored.statistics(of: table.oid)
+    var new = old ?? TableStatistics(table: table.oid, rows: -1, columns: [])
+    try change(relation, &new)
+    if new.knownRows == nil, new.columns.isEmpty, new.groups?.isEmpty != false {
+      if old != nil { try editor.write(.statistics(table.oid), nil) }
+    } else if old?.json != new.json {
+      try store(new, of: table, waits: true)
+    }
+    try editor.refresh()
   }
 
   private func withPartitions(_ relation: Relation) -> [Relation] {
@@ -62,6 +95,13 @@ struct TableAnalyzer {
     let statistics = try statistics(of: table)
     try editor.lock([.object(oid)], SessionLock(waits ? .shareUpdateExclusive : .accessShare))
     guard editor.names.catalog.table(oid) != nil else { return }
+    try store(statistics, of: table, waits: waits)
+    editor.statement.usage(of: oid).noteAnalysis(at: editor.statement.clockTime, isAutomatic: !waits)
+    try editor.refresh()
+  }
+
+  private func store(_ statistics: TableStatistics, of table: TableDescriptor, waits: Bool) throws {
+    let oid = table.oid
     var entry = CatalogEntry.statistics(statistics)
     var json = entry.json
     if json.count > Self.bytesMax || !editor.transaction.definitions.hasSpace(forStatistics: json, of: oid) {
@@ -72,8 +112,6 @@ struct TableAnalyzer {
         .warning, severity: .warning)
     }
     try editor.write(.statistics(oid), json, source: entry, waits: waits)
-    editor.statement.usage(of: oid).noteAnalysis(at: editor.statement.clockTime, isAutomatic: !waits)
-    try editor.refresh()
   }
 
   private func statistics(of table: TableDescriptor) throws -> TableStatistics {
@@ -83,7 +121,7 @@ struct TableAnalyzer {
     let ids = table.columns.map { $0.id } + sample.expressions.indices.map { TableStatistics.id(ofExpressionAt: $0) }
     for case (let id, let values?) in zip(ids, sample.values) {
       try editor.node.checkInterrupt()
-      let detail = max(1, min(50, 1_600 / ids.count))
+      let detail = TableStatistics.detail(columnCount: ids.count)
       result.columns.append(ColumnStatistics(id: id, sample: values, tableRows: result.rows, detail: detail))
     }
     for (object, definition) in editor.names.catalog.statisticsObjects(of: table.oid) where definition.target != 0 {

@@ -171,7 +171,9 @@ package final class Execution {
 
   /// Lets an enclosing EXPLAIN ANALYZE know that its traffic can depend on hidden rows.
   private func noteStep() {
-    if statement.hidesRows { plan.context.environment.traffic.restrictedSteps += 1 }
+    guard statement.hidesRows else { return }
+    plan.context.hidesRows = true
+    plan.context.environment.traffic.restrictedSteps += 1
   }
 
   /// An operator that has thrown cannot continue, and the rows so far are not the result.

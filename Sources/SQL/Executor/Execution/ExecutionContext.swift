@@ -25,6 +25,8 @@ package final class ExecutionContext: WriteContext, SortContext {
   var callsVolatileRoutine = false
   /// Whether it calls a stable routine, which may call a volatile one in turn.
   var callsStableRoutine = false
+  /// See `StatementPlan.hidesRows`. Such a plan does not count the rows that it reads, which would tell of the hidden ones.
+  var hidesRows = false
   /// Whether a stable call with the same arguments has the same result for all rows (`evaluate_stable_once`).
   var sharesStableResults = false
   /// See `StatementPlan.leafBinding`.

@@ -100,8 +100,6 @@ package protocol ExecutionEnvironment: StorageEnvironment {
 
   // MARK: Measurements
 
-  /// Finding the counters of a table or an index takes a lock, so the caller keeps them.
-  func usage(of relation: OID) -> UsageCounters
   /// Counts the client's statement as one that has used several colocation groups.
   func noteCrossedGroups()
   /// Notes that the client's statement uses the rows of a stored table. `group` is its `Table.groupID`.

@@ -20,7 +20,9 @@ struct EntryCost {
   /// Returns nil unless the table is known to be large.
   init?(_ scan: Scan) {
     guard let statistics = scan.statistics else { return nil }
-    let columns = statistics.columns.dropLast(statistics.expressions?.count ?? 0)
+    let columns = statistics.columns.filter {
+      $0.id <= TableStatistics.id(ofExpressionAt: statistics.expressions?.count ?? 0)
+    }
     let rowBytes = columns.reduce(Self.overheadBytes) { $0 + (Self.bytes(of: $1) ?? 0) }
     guard statistics.rows * rowBytes >= Double(SQLLimits.largeTableBytes) else { return nil }
     self.statistics = statistics

@@ -13,7 +13,7 @@ final class ValueSources {
 
     init(_ statistics: TableStatistics?) {
       self.statistics = statistics
-      rows = statistics.map { max(1, $0.rows) } ?? Estimator.tableRows
+      rows = statistics?.knownRows.map { max(1, $0) } ?? Estimator.tableRows
     }
   }
 

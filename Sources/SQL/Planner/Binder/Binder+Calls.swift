@@ -36,6 +36,7 @@ extension Binder {
       return try call(name, widened, isCollated: isCollated)
     }
     if function.traits.contains(.runsStatements) { noteRoutine(.stable) }
+    if function.traits.contains([.runsStatements, .volatile]) { noteRoutine(.volatile) }
     let (parameters, result) = try candidates[0].concreteTypes(types)
     if function.comparison != nil || name == "min" || name == "max", !parameters[0].isComparable {
       throw SQLError.noOperator("a comparison", for: parameters[0])

@@ -117,11 +117,12 @@ extension Binder {
 
   /// The built-in functions that release 1.2 lacks. The tests of the upgrade compare the functions of both releases.
   private static let functionsOfFourthVersion: Set<String> = Set(
-    ["fs_as_of", "fs_last_commit", "fs_snapshot_at"] + HashFunctions.names)
+    ["fs_as_of", "fs_last_commit", "fs_snapshot_at", "pg_ls_tmpdir"] + HashFunctions.names
+      + ["relation", "attribute", "extended"].flatMap { ["pg_restore_\($0)_stats", "pg_clear_\($0)_stats"] })
 
   /// The system tables that release 1.2 lacks.
   private static let tablesOfFourthVersion: Set<String> = [
-    "fs_all_rewrites", "fs_busiest_tenants", "fs_rewrites", "fs_sizes",
+    "fs_all_rewrites", "fs_busiest_tenants", "fs_rewrites", "fs_sizes", "pg_stat_progress_analyze", "pg_statistic",
   ]
 
   /// Throws 55000 if a node of the previous release could not read a definition with this call.

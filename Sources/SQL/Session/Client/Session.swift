@@ -69,7 +69,9 @@ package final class Session {
     }
     try state.access.checkConnectionLimits()
     state.access.checksSearchPath = true
-    state.monitoring.databaseUsage = engine.monitor.usage.counters(ofClientsOf: state.identity.database)
+    let usage = engine.monitor.usage.counters(ofClientsOf: state.identity.database)
+    state.monitoring.databaseUsage = usage
+    tracker.times = SessionTimes(countingIn: usage, from: state.node.host.wallTime)
     state.monitoring.namedStatements = { [unowned dispatcher] in dispatcher.statements.byName.map { ($0.key, $0.value) }
     }
     state.cursors.portals = self

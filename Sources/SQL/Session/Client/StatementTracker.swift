@@ -18,6 +18,8 @@ final class StatementTracker {
   private var databaseName: String
   /// Identifies the statement that `activity` shows, and keeps alive.
   private var shownStatement: ObjectIdentifier?
+  /// Nil until the client has been admitted.
+  var times: SessionTimes?
 
   init(_ node: NodeClient, _ settings: SessionSettings, _ statements: StatementStack, blocks: TransactionBlocks) {
     self.node = node
@@ -35,7 +37,10 @@ final class StatementTracker {
     registration = monitor.register(activity)
   }
 
-  deinit { monitor.unregister(registration) }
+  deinit {
+    times?.flush()
+    monitor.unregister(registration)
+  }
 
   /// Shows a statement as active while `body` runs it, and then records the execution. The statement's timer must have
   /// been started. `body` gets the time of the start.
@@ -71,7 +76,9 @@ final class StatementTracker {
           processID: node.identity.processID, sample: sample, sqlState: sqlState)
       }
       if totals !== known { statement.statistics = (totals, settingsVersion) }
-      publish(at: startedAt + Int64(duration.rawValue / 1_000))
+      let endedAt = startedAt + Int64(duration.rawValue / 1_000)
+      publish(at: endedAt)
+      times?.addStatement(from: startedAt, to: endedAt, endsInBlock: publishedStatus != .idle)
     }
     do { return try body(start) } catch {
       sqlState = (error is StaleCatalog ? .serializationFailure : SQLError(error).state).code

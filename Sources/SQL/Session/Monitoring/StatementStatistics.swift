@@ -46,6 +46,9 @@ package final class StatementTotals: Sendable {
     var counters = StatementCounters()
     var totalTime = Nanoseconds.zero
     var maxTime = Nanoseconds.zero
+    var minTime = Nanoseconds(UInt64.max)
+    /// The sum of the squares of the durations, in ns².
+    var squares = 0.0
     var lastCall: Int64 = 0
     var durations = DurationHistogram()
   }
@@ -74,6 +77,8 @@ package final class StatementTotals: Sendable {
       state.counters.crossGroupCalls = min(crossings, Int(clamping: state.calls))
       state.totalTime = Nanoseconds(state.totalTime.rawValue &+ sample.duration.rawValue)
       state.maxTime = max(state.maxTime, sample.duration)
+      state.minTime = min(state.minTime, sample.duration)
+      state.squares += Double(sample.duration.rawValue) * Double(sample.duration.rawValue)
       state.lastCall = max(state.lastCall, sample.startedAt)
       state.durations.add(sample.duration)
       return true
@@ -161,6 +166,8 @@ package struct StatementStatistics {
       json.add("mean_ms", milliseconds: Nanoseconds(entry.totalTime.rawValue / entry.calls))
       json.add("p99_ms", milliseconds: min(entry.durations.percentile99, entry.maxTime))
       json.add("max_ms", milliseconds: entry.maxTime)
+      json.add("min_ms", milliseconds: entry.minTime)
+      json.add("squares_ms", json: Array("\(entry.squares / 1e12)".utf8))
       json.add("last_call", integer: entry.lastCall)
       return json.finish()
     }

@@ -65,26 +65,42 @@ package final class UsageStatistics: Sendable {
     return Array(counts.sorted { $0.count > $1.count }.prefix(limit))
   }
 
-  /// Returns the rows of the report `usage`.
+  /// Returns the rows of the report `usage`. A database has a second one, with the sums over its relations.
   package func rows(for argument: [UInt8]) -> [[UInt8]] {
     let oids = DiagnosticRequest.numbers(in: argument)
-    return stride(from: 1, to: oids.count, by: 2).compactMap { position -> [UInt8]? in
-      let key = Key(database: oids[position - 1], relation: oids[position])
-      guard let counters = entries.withLock({ $0[key] }) else { return nil }
-      var json = JSONObjectWriter()
-      json.add("oid", integer: key.relation == 0 ? key.database : key.relation)
-      counters.visit { name, value in json.add(name, integer: value.load(ordering: .relaxed)) }
-      return json.finish()
+    let keys = stride(from: 1, to: oids.count, by: 2).map { Key(database: oids[$0 - 1], relation: oids[$0]) }
+    let sums = sumsOverRelations(of: keys.filter { $0.relation == 0 }.map { $0.database })
+    var rows: [[UInt8]] = []
+    for key in keys {
+      for case let counters? in [entries.withLock { $0[key] }, key.relation == 0 ? sums[key.database] : nil] {
+        var json = JSONObjectWriter()
+        json.add("oid", integer: key.relation == 0 ? key.database : key.relation)
+        counters.visit { name, value in json.add(name, integer: value.load(ordering: .relaxed)) }
+        rows.append(json.finish())
+      }
     }
+    return rows
+  }
+
+  /// The result is never iterated.
+  private func sumsOverRelations(of databases: [OID]) -> [OID: UsageCounters] {
+    guard !databases.isEmpty else { return [:] }
+    var sums: [OID: UsageCounters] = [:]
+    for database in databases { sums[database] = UsageCounters() }
+    for (key, counters) in entries.withLock({ $0 }) where key.relation != 0 {
+      sums[key.database]?.addRows(of: counters)
+    }
+    return sums
   }
 
   /// Performs the command `resetUsage`.
   package func reset(_ argument: [UInt8]) {
     let oids = DiagnosticRequest.numbers(in: argument)
-    for (key, counters) in entries.withLock({ $0 }) where key.database == oids.first {
-      if oids.count == 1 || key.relation == oids[1] {
-        counters.visit { _, value in value.store(0, ordering: .relaxed) }
-      }
+    for (key, known) in entries.withLock({ $0 }) where key.database == oids.first {
+      guard oids.count == 1 || key.relation == oids[1] && key.relation != 0 else { continue }
+      // The database's totals include the rows of a relation that is reset by itself.
+      if oids.count > 1 { counters(of: 0, in: key.database).addRows(of: known) }
+      known.visit { _, value in value.store(0, ordering: .relaxed) }
     }
   }
 }
@@ -93,19 +109,37 @@ package final class UsageStatistics: Sendable {
 /// finds the tables' counters without a lock.
 struct WrittenRows {
   private(set) var tables: [(oid: OID, rows: Int)] = []
-  private var counters: [UsageCounters] = []
+  /// For each of `tables`. The other rows have been updated.
+  private var details: [(counters: UsageCounters, inserts: Int, deletes: Int)] = []
   private(set) var isEmpty = true
 
-  /// Returns the table's counters.
-  @inline(__always) mutating func add(_ rows: Int, to table: OID, findCounters: () -> UsageCounters) -> UsageCounters {
+  /// Also adds the rows to the table's counters.
+  @inline(__always) mutating func add(
+    inserts: Int = 0, updates: Int = 0, deletes: Int = 0, to table: OID, findCounters: () -> UsageCounters
+  ) {
     isEmpty = false
     let position = tables.lastIndex { $0.oid == table } ?? tables.count
     if position == tables.count {
       tables.append((table, 0))
-      counters.append(findCounters())
+      details.append((findCounters(), 0, 0))
     }
-    tables[position].rows += rows
-    return counters[position]
+    tables[position].rows += inserts + updates + deletes
+    let counters = details[position].counters
+    if updates > 0 { counters.updates.wrappingAdd(updates, ordering: .relaxed) }
+    if inserts > 0 {
+      details[position].inserts += inserts
+      counters.inserts.wrappingAdd(inserts, ordering: .relaxed)
+    }
+    if deletes > 0 {
+      details[position].deletes += deletes
+      counters.deletes.wrappingAdd(deletes, ordering: .relaxed)
+    }
+  }
+
+  func changes(in table: OID) -> (inserts: Int, updates: Int, deletes: Int) {
+    guard let position = tables.lastIndex(where: { $0.oid == table }) else { return (0, 0, 0) }
+    let (_, inserts, deletes) = details[position]
+    return (inserts, tables[position].rows - inserts - deletes, deletes)
   }
 
   func count(in table: OID) -> Int { tables.last { $0.oid == table }?.rows ?? 0 }
@@ -115,7 +149,11 @@ struct WrittenRows {
 
   mutating func reset() {
     if tables.count > Self.keptTablesMax { self = WrittenRows() }
-    for position in tables.indices { tables[position].rows = 0 }
+    for position in tables.indices where tables[position].rows > 0 {
+      tables[position].rows = 0
+      details[position].inserts = 0
+      details[position].deletes = 0
+    }
     isEmpty = true
   }
 }

@@ -192,6 +192,28 @@ extension NestedStatements {
     return result
   }
 
+  /// Runs `body` as a statement that writes the catalog. It is repeated if its catalog turns out to be old before it has had an effect.
+  func runCatalogChange<Result>(_ body: () throws -> Result) throws -> Result {
+    let frame = try suspendCaller()
+    guard frame.context.routineAccess == .everything else {
+      throw SQLError.unsupported("a change of the catalog in a function that a schema change calls")
+    }
+    let outer = session.timer.beginScope()
+    defer {
+      session.timer.endScope(outer)
+      noteScope()
+    }
+    return try session.statements.run { () throws -> Result in
+      let transaction = session.transaction
+      try transaction.storage.awaitLocks()
+      try session.cursors.materializeParked()
+      try transaction.beginStatement(isCounted: true)
+      let result = try transaction.replanning(body)
+      if transaction.definitions.needsReload { try transaction.renewSnapshot() }
+      return result
+    }
+  }
+
   /// Whether a CALL or a DO may end the transaction. As in PostgreSQL, one in EXECUTE may not.
   private func passesControl(_ frame: RoutineFrame) -> Bool {
     frame.controlsTransaction && !(frame.running?.variables is PositionalArguments)

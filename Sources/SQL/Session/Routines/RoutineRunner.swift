@@ -165,6 +165,11 @@ package final class RoutineRunner {
     }
   }
 
+  /// Lets a built-in function change the catalog, as one statement of a volatile routine would. `body` may be repeated.
+  package func changingCatalog<Result>(_ body: () throws -> Result) throws -> Result {
+    try inFrame(.volatile) { _ in try nested.runCatalogChange(body) }
+  }
+
   /// Checks the body of a routine that has just been written to the catalog.
   package func validate(_ routine: RoutineDescriptor) throws {
     guard try routine.bodyForm != .string || session.show("check_function_bodies").value == "on" else { return }

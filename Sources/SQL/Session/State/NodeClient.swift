@@ -5,6 +5,7 @@ import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables
+import Synchronization
 
 /// A session's connection to its node. It sends requests, retries them, and keeps the directory that their replies bring.
 ///
@@ -198,6 +199,10 @@ package final class NodeClient: StorageSession {
       return temporary.schema?.store.failure ?? timer.interruption
         ?? SQLError(.queryCanceled, "canceling statement due to user request")
     case .problem(var problem):
+      if problem.code == .deadlock {
+        let usage = engine.monitor.usage.counters(of: 0, in: identity.database.oid)
+        usage.deadlocks.wrappingAdd(1, ordering: .relaxed)
+      }
       if problem.hasConflictingKey, !showsRowKeys { problem.hideConflictingKey() }
       if problem.mentionsStorage || problem.table.map(directory.fence(of:)) == .all {
         problem = StorageNames(cachedIn: engine).translate(problem)

@@ -463,7 +463,8 @@ package final class Settings {
       planCacheMode = mode == .auto ? Self.constants.automaticPlanCacheMode : mode
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "role": role = canonical == "none" ? sessionUser : canonical
-    case "restrict_nonsystem_relation_kind": restrictsViews = Self.relationKinds(in: canonical)?.contains("view") == true
+    case "restrict_nonsystem_relation_kind":
+      restrictsViews = Self.relationKinds(in: canonical)?.contains("view") == true
     case "row_security": allowsRowSecurity = canonical == "on"
     case "statement_timeout": statementTimeout = timeout
     case "traceparent": traceParent = TraceParent(canonical.utf8)

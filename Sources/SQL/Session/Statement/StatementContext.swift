@@ -289,29 +289,27 @@ extension StatementContext: ExecutionEnvironment {
 
   package func noteInserted(count: Int, into table: TableDescriptor) {
     node.effects.noteRevocable()
-    let counters = session.transaction.changedRows.add(count, to: table.oid) { usage(of: table.oid) }
-    counters.inserts.wrappingAdd(count, ordering: .relaxed)
+    session.transaction.changedRows.add(inserts: count, to: table.oid) { usage(of: table.oid) }
   }
 
   package func noteUpdated(count: Int, in table: TableDescriptor) {
     node.effects.noteRevocable()
-    let counters = session.transaction.changedRows.add(count, to: table.oid) { usage(of: table.oid) }
-    counters.updates.wrappingAdd(count, ordering: .relaxed)
+    session.transaction.changedRows.add(updates: count, to: table.oid) { usage(of: table.oid) }
   }
 
   package func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws {
     // The executor may hold the writes back, but their foreign keys are noted now.
     node.effects.noteRevocable()
     let transaction = session.transaction
-    let counters = transaction.changedRows.add(changes.count, to: table.oid) { usage(of: table.oid) }
     var inserts = 0
     var deletes = 0
     for position in changes.indices {
       if case .none = changes[position].new { deletes += 1 } else if case .none = changes[position].old { inserts += 1 }
     }
-    counters.inserts.wrappingAdd(inserts, ordering: .relaxed)
-    counters.deletes.wrappingAdd(deletes, ordering: .relaxed)
-    counters.updates.wrappingAdd(changes.count - inserts - deletes, ordering: .relaxed)
+    let updates = changes.count - inserts - deletes
+    transaction.changedRows.add(inserts: inserts, updates: updates, deletes: deletes, to: table.oid) {
+      usage(of: table.oid)
+    }
     try transaction.foreignKeys.note(changes, of: table)
   }
 

@@ -192,6 +192,11 @@ package final class SQLTransaction {
       hint: node.isStandby ? "This cluster is a standby. Connect to the primary." : nil)
   }
 
+  /// Returns the numbers of rows that the transaction has written to a table, including those that it has rolled back.
+  package func rowChanges(in table: OID) -> (inserts: Int, updates: Int, deletes: Int) {
+    changedRows.changes(in: table)
+  }
+
   /// Whether rolling back and starting again would lose nothing.
   package var isUnused: Bool { state.statementCount == 0 && session.settings.version == state.initialSettingsVersion }
 

@@ -1,6 +1,8 @@
 import FSCOpenSSL
+import FSSQLCatalog
 import FSSQLTypes
 import Glibc
+import Synchronization
 
 /// A file of bytes that grows at its end, can be read anywhere, and is deleted when this object is released.
 ///
@@ -20,6 +22,8 @@ package final class TemporaryFile {
   private let environment: any StorageEnvironment
   private let purpose: Purpose
   private let account: MemoryAccount
+  /// The database's counters. As in PostgreSQL, they omit temporary tables.
+  private let usage: UsageCounters?
   private let space: TemporaryFileSpace
   private var descriptor: Int32 { space.descriptor }
   private let cipher: OpaquePointer
@@ -48,6 +52,8 @@ package final class TemporaryFile {
     self.purpose = purpose
     self.cipher = cipher
     account = environment.memory
+    usage = purpose == .spill ? environment.usage(of: 0) : nil
+    usage?.temporaryFiles.wrappingAdd(1, ordering: .relaxed)
     space = TemporaryFileSpace(
       descriptor: descriptor, claim: PoolClaim(on: environment.spillSpace, for: environment.memory.owner()))
     account.temporaryFiles[descriptor] = space
@@ -67,6 +73,7 @@ package final class TemporaryFile {
     let offset = size
     try reserve(block.count)
     environment.traffic.temporaryBytesWritten += block.count
+    usage?.temporaryBytes.wrappingAdd(block.count, ordering: .relaxed)
     transform(start, count: block.count, at: offset)
     var written = 0
     // A full disk first causes a short write, and then an error.

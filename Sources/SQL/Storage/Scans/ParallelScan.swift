@@ -57,6 +57,7 @@ package final class ParallelScan {
   private let expectedBytes: Int
   /// What the session has taken from the queue, in reverse order.
   private var taken: [Output] = []
+  private var rowsRead = 0
   /// Set once the queue is empty and no helper is running.
   private var ending: Step?
 
@@ -101,12 +102,16 @@ package final class ParallelScan {
     }
   }
 
+  /// Returns the number of rows that the helpers have read since the last call.
+  package func takeRowsRead() -> Int { exchange(&rowsRead, with: 0) }
+
   /// Runs on the lane. Returns the size of what it has taken.
   private func collect() -> Int {
     startHelpers()
     lane.wait { [queue] in queue.isWorthTaking }
     let finished = queue.takeFinished()
     taken = finished.outputs.reversed()
+    rowsRead += exchange(&queue.rowsRead, with: 0)
     startHelpers()
     if queue.runningHelpers == 0, queue.isEmpty { ending = .ended(rest: queue.rest) }
     return finished.bytes
@@ -133,6 +138,8 @@ private final class OutputQueue {
 
   let isAbandoned = Atomic(false)
   var rest: KeyRange?
+  /// Those that the session has yet to count.
+  var rowsRead = 0
   var isDeclined = false
   var runningHelpers = 0
 
@@ -206,6 +213,7 @@ private final class BlockHelper: ScanHelper {
     handIn()
     if queue.wantsBlock, let range = queue.rest, readBlock(of: range, from: node) {
       entry = queue.addEntry()
+      queue.rowsRead += decoder.block.count
       return true
     }
     isRunning = false

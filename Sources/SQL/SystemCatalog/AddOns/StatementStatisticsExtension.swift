@@ -18,6 +18,9 @@ enum StatementStatisticsExtension {
     var rows: Int64 = 0
     var totalMilliseconds = 0.0
     var maxMilliseconds = 0.0
+    var minMilliseconds = Double.infinity
+    /// The sum of the squares of the durations, in ms².
+    var squares = 0.0
   }
 
   private static let fields: [Field] = {
@@ -70,10 +73,16 @@ enum StatementStatisticsExtension {
       if position == list.count { list.append(Totals(key: key, query: record.text("query") ?? "")) }
       list[position].calls += record.integer("calls") ?? 0
       list[position].rows += record.integer("rows") ?? 0
-      let times = record.row([Field("total_ms", .float8), Field("max_ms", .float8)])
+      let times = record.row(["total_ms", "max_ms", "min_ms", "squares_ms"].map { Field($0, .float8) })
       guard case .float(let total)? = times["total_ms"], case .float(let longest)? = times["max_ms"] else { continue }
       list[position].totalMilliseconds += total
       list[position].maxMilliseconds = max(list[position].maxMilliseconds, longest)
+      // A node of release 1.2 does not report these.
+      guard case .float(let shortest)? = times["min_ms"], case .float(let squares)? = times["squares_ms"] else {
+        continue
+      }
+      list[position].minMilliseconds = min(list[position].minMilliseconds, shortest)
+      list[position].squares += squares
     }
     return list
   }
@@ -87,12 +96,14 @@ enum StatementStatisticsExtension {
     return try totals(node, access, notices).map { (entry: Totals) -> [Datum] in
       let database: OID = databases.first { $0.name == entry.key.database }?.oid ?? 0
       let mean: Double = entry.totalMilliseconds / Double(max(entry.calls, 1))
+      let variance: Double = entry.squares / Double(max(entry.calls, 1)) - mean * mean
       let known: [String: Datum] = [
         "userid": SystemView.roleOID(entry.key.user), "dbid": .integer(database), "toplevel": .bool(true),
         "queryid": .int(entry.key.fingerprint), "query": showsText ? .text(entry.query) : .null,
         "calls": .int(entry.calls), "rows": .int(entry.rows), "total_exec_time": .float(entry.totalMilliseconds),
-        "max_exec_time": .float(entry.maxMilliseconds), "mean_exec_time": .float(mean), "min_exec_time": .null,
-        "stddev_exec_time": .null,
+        "max_exec_time": .float(entry.maxMilliseconds), "mean_exec_time": .float(mean),
+        "min_exec_time": .float(min(entry.minMilliseconds, mean)),
+        "stddev_exec_time": .float(entry.calls > 1 ? max(0, variance).squareRoot() : 0),
       ]
       return zip(fields, zeros).map { known[$0.name] ?? $1 }
     }

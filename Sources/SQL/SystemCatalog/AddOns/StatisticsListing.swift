@@ -90,7 +90,14 @@ struct StatisticsListing {
   // MARK: - The measurements
 
   private var statistics: TableStatistics? { view.catalog.stored.statistics(of: table.oid) }
-  private var group: GroupStatistics? { statistics?.groups?.first { $0.object == object.oid } }
+
+  /// An object with a single expression has no group, so it gets an empty one once that expression has been measured.
+  private var group: GroupStatistics? {
+    guard let statistics else { return nil }
+    guard definition.kinds.isEmpty else { return statistics.groups?.first { $0.object == object.oid } }
+    let id = definition.expressions.first.flatMap { statistics.id(ofExpression: $0.text) }
+    return id.flatMap(statistics.measuredColumn).map { _ in GroupStatistics(object.oid, keys: []) }
+  }
 
   /// Returns the counts and the dependencies in PostgreSQL's notation, in which expressions have negative numbers.
   private func texts(of group: GroupStatistics) -> (counts: Datum, dependencies: Datum) {
@@ -151,14 +158,16 @@ struct StatisticsListing {
 
   private func expressionRows() throws -> [SystemTable.Row] {
     guard let shared = try viewRow() else { return [] }
-    return zip(definition.expressions, try expressions()).map { stored, text in
-      let known = statistics?.id(ofExpression: stored.text).flatMap { statistics?.column($0) }
+    return try zip(definition.expressions, expressions()).map { stored, text in
+      let type = try view.printer.bind(stored, in: table, isPretty: false).0.type
       var row = shared
       row["expr"] = .text(text)
-      row["null_frac"] = known.map { Datum.float(Double(Float($0.nullShare))) } ?? .null
-      row["n_distinct"] = known.map { Datum.float(Double(Float($0.distinctValues))) } ?? .null
-      row["avg_width"] = known?.averageBytes.map { Datum.integer($0) } ?? .null
-      row["correlation"] = .null
+      for name in ["null_frac", "avg_width", "n_distinct", "correlation"] { row[name] = Datum.null }
+      guard let statistics,
+        let known = DistributionListing.measurements(
+          of: statistics.id(ofExpression: stored.text), type: type, in: statistics)
+      else { return row }
+      row.assign(known)
       return row
     }
   }

@@ -2,6 +2,7 @@ import FSAPI
 import FSSQLFunctions
 import FSSQLSession
 import FSSQLTypes
+import Synchronization
 
 // Functions that act on the sessions and statistics of all nodes.
 
@@ -30,6 +31,8 @@ extension FunctionTable {
     let oids: [OID] = [call.session.identity.database.oid] + call.values.map { OID($0.int) }
     _ = try ClusterReport(
       .resetUsage, argument: DiagnosticRequest.argument(listing: oids), call.session.node, call.session.notices)
+    let usage = call.session.statement.usage(of: 0)
+    usage.lastReset.store(Int(call.session.node.clockTime), ordering: .relaxed)
     return .bytes([])
   }
 

@@ -62,7 +62,7 @@ extension SystemTable {
             "command": .text(build.isRebuild ? "REINDEX CONCURRENTLY" : "CREATE INDEX CONCURRENTLY"),
             "phase": .text("building index: scanning table"), "tuples_done": .integer(build.rows),
             "tuples_total": .integer(
-              Int64(exactly: view.catalog.stored.statistics(of: build.table)?.rows.rounded() ?? 0) ?? 0),
+              Int64(exactly: view.catalog.stored.statistics(of: build.table)?.knownRows?.rounded() ?? 0) ?? 0),
           ])
         }
       }

@@ -34,7 +34,7 @@ package final class SystemTable: Sendable {
       routineTables,
       RoutineListing.tables, SlotFunctions.tables, PartitionListing.tables, SubscriptionListing.tables,
       PublicationListing.tables, ShardingListing.tables, StatisticsListing.tables, RewriteListing.tables,
-      SizeListing.tables,
+      SizeListing.tables, DistributionListing.tables,
     ].flatMap { $0 } + MonitoringViews.tables
 
   /// The tables that `SystemRowCache` may hold. `pg_description` also has the comments on subscriptions, which are stored elsewhere.

@@ -8,12 +8,7 @@ extension SystemTable {
   /// The statistics views. System tables are computed and not stored, so the views for `sys` are empty.
   static let usageTables: [SystemTable] = {
     let keys: Keys = ["schemaname": .containingSchemaName, "relname": .relationName]
-    var tables: [SystemTable] = [
-      measured("pg_stat_database", keys: [:]) { try $0.databases() },
-      measured("pg_stats", keys: ["schemaname": .containingSchemaName, "tablename": .relationName]) {
-        try $0.distributions()
-      },
-    ]
+    var tables: [SystemTable] = [measured("pg_stat_database", keys: [:]) { try $0.databases() }]
     for scope in ["all", "user", "sys"] {
       let isEmpty = scope == "sys"
       for family in ["stat", "statio"] {
@@ -21,25 +16,17 @@ extension SystemTable {
         tables.append(measured("pg_\(family)_\(scope)_indexes", keys: keys) { isEmpty ? [] : try $0.indexRows() })
       }
       tables.append(
-        measured("pg_stat_xact_\(scope)_tables", keys: keys) { isEmpty ? [] : $0.unmeasuredTableRows() })
+        measured("pg_stat_xact_\(scope)_tables", keys: keys) { isEmpty ? [] : $0.transactionRows() })
       tables.append(measured("pg_statio_\(scope)_sequences", keys: keys) { isEmpty ? [] : $0.sequenceRows() })
     }
     return tables
   }()
 
-  /// What FileStore does not measure is null, because a zero would be a wrong answer.
-  private static func measured(
-    _ name: String, keys: Keys, _ rows: @escaping @Sendable (UsageViews) throws -> [Row]
-  )
+  /// A count that FileStore does not keep is zero, because tools read it into an integer (Docs/Decisions/0384).
+  private static func measured(_ name: String, keys: Keys, _ rows: @escaping @Sendable (UsageViews) throws -> [Row])
     -> SystemTable
   {
-    SystemTable(name, keys: keys) { view in
-      try rows(UsageViews(view: view)).map { known -> Row in
-        var row = known
-        for column in view.wantedColumns where row[column] == nil { row[column] = Datum.null }
-        return row
-      }
-    }
+    SystemTable(name, keys: keys) { try rows(UsageViews(view: $0)) }
   }
 }
 
@@ -54,6 +41,7 @@ struct UsageViews {
 
     func values(_ name: String, of oid: OID) -> [Int64] { records[Int64(oid)]?.compactMap { $0.integer(name) } ?? [] }
     func sum(_ name: String, of oid: OID) -> Int64 { values(name, of: oid).reduce(0, &+) }
+    func latest(_ name: String, of oid: OID) -> Datum? { values(name, of: oid).filter { $0 != 0 }.max().map(Datum.int) }
   }
 
   let view: SystemView
@@ -86,31 +74,60 @@ struct UsageViews {
     return ["relid": .integer(oid), "schemaname": view.schemaName(schema), "relname": .text(name)]
   }
 
+  /// The first row is that of PostgreSQL's shared objects. It has the page caches, which do not tell the databases apart.
   func databases() throws -> [Row] {
     let databases = try view.node.databases()
     let counts = try counts(of: databases.flatMap { [$0.oid, 0] })
     let sessions = try ClusterReport(.activity, warns: false, view.node, view.notices).records("sessions")
-    return databases.map { database in
+    let storage = try StorageUsage(view, warns: false)
+    let start = MonitoringViews.startTime(of: view.node)
+    var shared: Row = ["datid": .int(0), "stats_reset": start]
+    for name in ["blks_read", "blks_hit", "checksum_failures"] { shared[name] = .int(storage.sum(name)) }
+    let own = databases.map { database -> Row in
+      func sum(_ name: String) -> Int64 { counts.sum(name, of: database.oid) }
       var row: Row = ["datid": .integer(database.oid), "datname": .text(database.name)]
       row["numbackends"] = .integer(sessions.count { $0.text("datname") == database.name })
-      for name in ["xact_commit", "xact_rollback"] { row[name] = .int(counts.sum(name, of: database.oid)) }
+      for name in ["xact_commit", "xact_rollback", "deadlocks", "temp_files", "temp_bytes", "sessions"] {
+        row[name] = .int(sum(name))
+      }
+      for name in ["session_time", "active_time", "idle_in_transaction_time"] {
+        row[name] = .float(Double(sum(name)) / 1_000)
+      }
+      row["tup_returned"] = .int(sum("seq_tup_read") &+ sum("idx_tup_fetch"))
+      row["tup_fetched"] = .int(sum("idx_tup_fetch"))
+      row["tup_inserted"] = .int(sum("n_tup_ins"))
+      row["tup_updated"] = .int(sum("n_tup_upd"))
+      row["tup_deleted"] = .int(sum("n_tup_del"))
+      row["stats_reset"] = counts.latest("stats_reset", of: database.oid) ?? start
       return row
     }
+    return [shared] + own
+  }
+
+  /// As in PostgreSQL, a table without indexes has null for them.
+  private func emptyRow(of table: TableDescriptor) -> Row {
+    var row = naming(.table(table))
+    guard table.allIndexes.isEmpty else { return row }
+    for name in ["idx_scan", "idx_tup_fetch", "idx_blks_read", "idx_blks_hit"] { row[name] = Datum.null }
+    return row
   }
 
   func tableRows() throws -> [Row] {
     let counts = try countsOfRelations()
     return try tables.map { table in
-      var row = naming(.table(table))
-      row["seq_scan"] = .int(counts.sum("scans", of: table.oid))
-      let indexScans: [Int64] = table.allIndexes.map { counts.sum("scans", of: $0.oid) }
-      if !indexScans.isEmpty { row["idx_scan"] = .int(indexScans.reduce(0, &+)) }
-      for name in ["n_tup_ins", "n_tup_upd", "n_tup_del", "analyze_count", "autoanalyze_count"] {
-        row[name] = .int(counts.sum(name, of: table.oid))
+      func sum(_ name: String) -> Int64 { counts.sum(name, of: table.oid) }
+      var row = emptyRow(of: table)
+      row["seq_scan"] = .int(sum("scans"))
+      for (column, name) in [("idx_scan", "scans"), ("idx_tup_fetch", "idx_tup_fetch")] where !table.allIndexes.isEmpty
+      {
+        row[column] = .int(table.allIndexes.reduce(0) { $0 &+ counts.sum(name, of: $1.oid) })
       }
-      for name in ["last_analyze", "last_autoanalyze"] {
-        row[name] = counts.values(name, of: table.oid).filter { $0 != 0 }.max().map(Datum.int)
+      for name in ["seq_tup_read", "n_tup_ins", "n_tup_upd", "n_tup_del", "analyze_count", "autoanalyze_count"] {
+        row[name] = .int(sum(name))
       }
+      let changes: Int64 = sum("n_tup_ins") &+ sum("n_tup_upd") &+ sum("n_tup_del")
+      row["n_mod_since_analyze"] = .int(max(0, changes &- sum("analyzed_changes")))
+      for name in ["last_analyze", "last_autoanalyze"] { row[name] = counts.latest(name, of: table.oid) }
       if view.wantedColumns.contains("n_live_tup") { row["n_live_tup"] = .int(try liveRows(of: table, counts)) }
       return row
     }
@@ -122,7 +139,7 @@ struct UsageViews {
     let range = try view.transaction.layout(of: table.ignoringCollatorVersions).wholeRange
     let page = try view.node.autonomously { try $0.execute([.scan(range, limit: Self.countedRowsMax, .never)])[0].page }
     guard page.rest != nil else { return Int64(page.rows.count) }
-    let analyzed = view.catalog.stored.statistics(of: table.oid).flatMap { Int64(exactly: $0.rows.rounded()) }
+    let analyzed = view.catalog.stored.statistics(of: table.oid)?.knownRows.flatMap { Int64(exactly: $0.rounded()) }
     let written = counts.sum("n_tup_ins", of: table.oid) &- counts.sum("n_tup_del", of: table.oid)
     return max(Int64(page.rows.count), analyzed ?? written)
   }
@@ -135,36 +152,20 @@ struct UsageViews {
         row["indexrelid"] = .integer(index.oid)
         row["indexrelname"] = .text(index.name)
         row["idx_scan"] = .int(counts.sum("scans", of: index.oid))
+        for name in ["idx_tup_read", "idx_tup_fetch"] { row[name] = .int(counts.sum("idx_tup_fetch", of: index.oid)) }
         return row
       }
     }
   }
 
-  func unmeasuredTableRows() -> [Row] { tables.map { naming(.table($0)) } }
-  func sequenceRows() -> [Row] { view.sources.sequences.map { naming(.sequence($0)) } }
-
-  /// Returns the rows of `pg_stats` for the columns that the user may read in all rows. The planner keeps only the starts of common values and
-  /// of bounds, so those are not shown.
-  func distributions() throws -> [Row] {
-    let principal = try view.principal
-    var rows: [Row] = []
-    for table in view.sources.tables {
-      let guarded = view.catalog.stored.logicalTable(of: table)
-      guard principal.policies(of: guarded, in: view.identity.database.oid) == nil else { continue }
-      let object = view.access.securable(.table(table))
-      guard let statistics = view.catalog.stored.statistics(of: table.oid), statistics.rows > 0 else { continue }
-      for known in statistics.columns where principal.privileges(on: object, column: known.id).contains(.select) {
-        guard let column = table.columns.first(where: { $0.id == known.id }) else { continue }
-        // A number of values that is likely to grow with the table is shown as a negative share of its rows.
-        let share = known.distinctValues / statistics.rows
-        let distinct: Double = share > 0.1 ? -share : known.distinctValues
-        rows.append([
-          "schemaname": view.schemaName(table.schema), "tablename": .text(table.name), "attname": .text(column.name),
-          "inherited": .bool(false), "null_frac": .float(Double(Float(known.nullShare))),
-          "n_distinct": .float(Double(Float(distinct))),
-        ])
-      }
+  func transactionRows() -> [Row] {
+    tables.map { table in
+      let (inserts, updates, deletes) = view.transaction.rowChanges(in: table.oid)
+      var row = emptyRow(of: table)
+      row.assign(["n_tup_ins": .integer(inserts), "n_tup_upd": .integer(updates), "n_tup_del": .integer(deletes)])
+      return row
     }
-    return rows
   }
+
+  func sequenceRows() -> [Row] { view.sources.sequences.map { naming(.sequence($0)) } }
 }

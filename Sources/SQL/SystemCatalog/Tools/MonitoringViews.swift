@@ -2,10 +2,10 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
 
-/// The views about connections, and about those parts of PostgreSQL that FileStore does not have.
+/// The views about connections and the log, and about those parts of PostgreSQL that FileStore does not have.
 ///
-/// Monitoring tools treat an error as an outage. So each view has the rows of a PostgreSQL server on which that part is switched off,
-/// or has never done any work (Docs/SQL/SQL-tools.md).
+/// Monitoring tools treat an error as an outage. So the view of such a part has the rows of a PostgreSQL server on which it is
+/// switched off, or has never done any work (Docs/SQL/SQL-tools.md).
 enum MonitoringViews {
   typealias Row = SystemTable.Row
 
@@ -20,22 +20,36 @@ enum MonitoringViews {
           ["datid": .integer(database.oid), "datname": .text(database.name)]
         }
       },
-      // FileStore has a log, so zeros would be wrong.
       SystemTable("pg_stat_wal") { view in
-        [Row(Dictionary(view.wantedColumns.map { ($0, Datum.null) }) { first, _ in first })]
+        let storage = try StorageUsage(view)
+        var row = idleCounters(view)
+        row["wal_records"] = .int(storage.sum("wal_records"))
+        row["wal_bytes"] = .numeric(Numeric(UInt64(clamping: storage.sum("wal_bytes")), scale: 0))
+        // Each write of the log is durable.
+        for name in ["wal_write", "wal_sync"] { row[name] = .int(storage.sum("wal_write")) }
+        return [row]
       },
+      SystemTable("pg_stat_bgwriter") { [try checkpoints($0)] },
     ]
-    for name in ["pg_stat_bgwriter", "pg_stat_archiver", "pg_stat_recovery_prefetch"] {
+    for name in ["pg_stat_archiver", "pg_stat_recovery_prefetch"] {
       tables.append(SystemTable(name) { [idleCounters($0)] })
     }
-    for name in ["pg_stat_slru", "pg_file_settings", "pg_hba_file_rules", "pg_ident_file_mappings"] {
+    for name in [
+      "pg_stat_slru", "pg_stat_progress_analyze", "pg_file_settings", "pg_hba_file_rules", "pg_ident_file_mappings",
+    ] {
       tables.append(SystemTable(name) { _ in [] })
     }
     return tables
   }()
 
   /// The row of a process that has done nothing since the node started.
-  static func idleCounters(_ view: SystemView) -> Row { ["stats_reset": startTime(of: view.node)] }
+  private static func idleCounters(_ view: SystemView) -> Row { ["stats_reset": startTime(of: view.node)] }
+
+  /// The row of `pg_stat_bgwriter` and of `pg_stat_checkpointer`.
+  static func checkpoints(_ view: SystemView) throws -> Row {
+    let count = Datum.int(try StorageUsage(view).sum("checkpoints_req"))
+    return ["checkpoints_req": count, "num_requested": count, "stats_reset": startTime(of: view.node)]
+  }
 
   static func startTime(of node: NodeClient) -> Datum {
     .int(node.engine.monitor.node.startedAt - Microseconds.unixEpoch)
@@ -60,4 +74,16 @@ enum MonitoringViews {
       return row
     }
   }
+}
+
+/// The work of the page caches and the logs of all running nodes, each since its start.
+struct StorageUsage {
+  /// One for each lane.
+  private let records: [ClusterReport.Record]
+
+  init(_ view: SystemView, warns: Bool = true) throws {
+    records = try ClusterReport(.usage, warns: warns, view.node, view.notices).records()
+  }
+
+  func sum(_ name: String) -> Int64 { records.reduce(0) { $0 &+ ($1.integer(name) ?? 0) } }
 }

@@ -65,10 +65,29 @@ enum ToolFunctions {
     }
     // FileStore has none of these directories.
     for name in ["waldir", "archive_statusdir", "logdir", "logicalmapdir", "logicalsnapdir"].map({ "pg_ls_" + $0 }) {
-      addRows(name, ["name:text", "size:int8", "modification:timestamptz"], .volatile, to: &table) { call, _ in
+      addRows(name, fileColumns, .volatile, to: &table) { call, _ in
         try call.session.access.require("permission denied for function \(name)") { $0.has(.monitor) }
         return []
       }
+    }
+    let files = Function.Body.rows(fields: fileColumns.map(PostgresTables.field)) { call in
+      var iterator = try temporaryFiles(call).makeIterator()
+      return { iterator.next() }
+    }
+    table.add("pg_ls_tmpdir", [.oid], .record, .volatile, optional: 1, body: files)
+  }
+
+  private static let fileColumns: [Substring] = ["name:text", "size:int8", "modification:timestamptz"]
+
+  /// Implements `pg_ls_tmpdir`. The files have no names, so each of this node's sessions has one row for all of its files.
+  private static func temporaryFiles(_ call: Call) throws -> [[Datum]] {
+    try call.session.access.require("permission denied for function pg_ls_tmpdir") { $0.has(.monitor) }
+    if let tablespace = call.optional(0)?.int, tablespace != Int64(SystemTable.defaultTablespace) {
+      throw SQLError(.undefinedObject, "tablespace with OID \(tablespace) does not exist")
+    }
+    let now = Datum.int(call.session.node.clockTime)
+    return call.session.statement.spillSpace.sessions.enumerated().map { number, session -> [Datum] in
+      [.text("pgsql_tmp\(session.owner.processID).\(number)"), .integer(session.bytes), now]
     }
   }
 
@@ -82,42 +101,49 @@ enum ToolFunctions {
       ("blocks_fetched", "heap_blks_read"), ("blocks_hit", "heap_blks_hit"),
     ]
     for (function, column) in ofRelations {
-      table.add("pg_stat_get_" + function, [.oid], .int8, .stable) { try statistic(column, $0) }
+      table.add("pg_stat_get_" + function, [.oid], .int8, .stable) { try statistic(column, $0) ?? .int(0) }
     }
     for work in ["vacuum", "autovacuum", "analyze", "autoanalyze"] {
-      table.add("pg_stat_get_\(work)_count", [.oid], .int8, .stable) { try statistic(work + "_count", $0) }
-      table.add("pg_stat_get_last_\(work)_time", [.oid], .timestamptz, .stable) { try statistic("last_" + work, $0) }
-    }
-    for column in ["numbackends", "xact_commit", "xact_rollback"] {
-      table.add("pg_stat_get_db_" + column, [.oid], column == "numbackends" ? .int4 : .int8, .stable) { call in
-        call.session.leaveLane()
-        let rows = try UsageViews(view: SystemView(session: call.session, names: call.session.names())).databases()
-        return rows.first { $0["datid"] == call[0] }?[column] ?? .int(0)
+      table.add("pg_stat_get_\(work)_count", [.oid], .int8, .stable) { try statistic(work + "_count", $0) ?? .int(0) }
+      table.add("pg_stat_get_last_\(work)_time", [.oid], .timestamptz, .stable) {
+        try statistic("last_" + work, $0) ?? .null
       }
     }
-    let unmeasured = """
-      blocks_fetched blocks_hit tuples_returned tuples_fetched tuples_inserted tuples_updated tuples_deleted temp_files
-      temp_bytes deadlocks checksum_failures
-      """
-    for column in unmeasured.split(whereSeparator: \.isWhitespace) {
-      table.add("pg_stat_get_db_\(column)", [.oid], .int8, .stable) { _ in .null }
+    let ofDatabases: [(function: String, column: String)] = [
+      ("numbackends", "numbackends"), ("xact_commit", "xact_commit"), ("xact_rollback", "xact_rollback"),
+      ("blocks_fetched", "blks_read"), ("blocks_hit", "blks_hit"), ("tuples_returned", "tup_returned"),
+      ("tuples_fetched", "tup_fetched"), ("tuples_inserted", "tup_inserted"), ("tuples_updated", "tup_updated"),
+      ("tuples_deleted", "tup_deleted"), ("temp_files", "temp_files"), ("temp_bytes", "temp_bytes"),
+      ("deadlocks", "deadlocks"), ("checksum_failures", "checksum_failures"), ("stat_reset_time", "stats_reset"),
+    ]
+    for (function, column) in ofDatabases {
+      let type: SQLType = column == "numbackends" ? .int4 : column == "stats_reset" ? .timestamptz : .int8
+      table.add("pg_stat_get_db_" + function, [.oid], type, .stable) { call in
+        call.session.leaveLane()
+        let rows = try UsageViews(view: SystemView(session: call.session, names: call.session.names())).databases()
+        guard let row = rows.first(where: { $0["datid"] == call[0] }), let value = row[column] else {
+          return type == .timestamptz ? .null : .int(0)
+        }
+        // The blocks that were fetched include those that were found in the cache.
+        return column == "blks_read" ? .int(value.int &+ (row["blks_hit"]?.int ?? 0)) : value
+      }
     }
-    table.add("pg_stat_get_db_stat_reset_time", [.oid], .timestamptz, .stable) { _ in .null }
   }
 
-  /// Returns null for what is not measured.
-  private static func statistic(_ column: String, _ call: Call) throws -> Datum {
+  /// Returns nil for what is not measured.
+  private static func statistic(_ column: String, _ call: Call) throws -> Datum? {
     call.session.leaveLane()
     var view = SystemView(session: call.session, names: try call.session.names())
     let oid = OID(call[0].int)
     view.wantedColumns = [column]
     guard case .index(_, let table)? = view.catalog.relation(oid) else {
       view.sources = RowSources(view.catalog, only: [oid])
-      return try UsageViews(view: view).tableRows().first?[column] ?? .null
+      // The rows that are fetched through an index count for that index.
+      return column == "idx_tup_fetch" ? nil : try UsageViews(view: view).tableRows().first?[column]
     }
-    guard column == "seq_scan" else { return .null }
     view.sources = RowSources(view.catalog, only: [table.oid])
-    return try UsageViews(view: view).indexRows().first { $0["indexrelid"] == call[0] }?["idx_scan"] ?? .null
+    let ofIndex = column == "seq_scan" ? "idx_scan" : column == "seq_tup_read" ? "idx_tup_read" : column
+    return try UsageViews(view: view).indexRows().first { $0["indexrelid"] == call[0] }?[ofIndex]
   }
 
   private static func addInformationSchemaHelpers(to table: inout FunctionTable) {

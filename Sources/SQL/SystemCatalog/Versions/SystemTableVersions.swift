@@ -26,7 +26,7 @@ final class SystemTableVersions: Sendable {
   /// The tables that version 15 lacks. Each exists in the versions that have columns for it.
   private static let added: [SystemTable] = [
     SystemTable(12_200, "pg_stat_io", "") { _ in [] },
-    SystemTable(12_201, "pg_stat_checkpointer", "") { [MonitoringViews.idleCounters($0)] },
+    SystemTable(12_201, "pg_stat_checkpointer", "") { [try MonitoringViews.checkpoints($0)] },
     SystemTable(12_202, "pg_wait_events", "") { _ in waitEvents },
   ]
 

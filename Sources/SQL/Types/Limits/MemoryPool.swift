@@ -131,16 +131,23 @@ package final class MemoryPool: Sendable {
     }
   }
 
-  /// Nil if no role holds anything. The numbers need not be from the same instant.
-  package var largestHolder: LargestHolder? {
-    let entries: [Holder: Entry] = entries.withLock { $0 }
-    func bytes(of holder: Holder) -> Int { entries[holder]?.counter.value ?? 0 }
+  /// The sessions that hold anything, largest first.
+  package var sessions: [(owner: PoolOwner, bytes: Int)] { Self.sessions(among: entries.withLock { $0 }) }
+
+  private static func sessions(among entries: [Holder: Entry]) -> [(owner: PoolOwner, bytes: Int)] {
     var sessions: [(owner: PoolOwner, bytes: Int)] = []
     for case (.session(let owner), let entry) in entries where entry.counter.value > 0 {
       sessions.append((owner, entry.counter.value))
     }
     sessions.sort { ($1.bytes, $0.owner.processID) < ($0.bytes, $1.owner.processID) }
-    let holders = Dictionary(grouping: sessions) { $0.owner.role }.map { role, sessions in
+    return sessions
+  }
+
+  /// Nil if no role holds anything. The numbers need not be from the same instant.
+  package var largestHolder: LargestHolder? {
+    let entries: [Holder: Entry] = entries.withLock { $0 }
+    func bytes(of holder: Holder) -> Int { entries[holder]?.counter.value ?? 0 }
+    let holders = Dictionary(grouping: Self.sessions(among: entries)) { $0.owner.role }.map { role, sessions in
       let usage = PoolUsage(
         limit: limit, total: total.load(ordering: .relaxed), database: bytes(of: .database(sessions[0].owner.database)),
         role: bytes(of: .role(role)))

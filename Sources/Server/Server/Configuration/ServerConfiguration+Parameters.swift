@@ -14,7 +14,9 @@ extension ServerConfiguration {
       "shared_memory_size": "\(budget.total)B",
     ]
     // The source of any setting from the file has its path.
-    for case .file(let path, _)? in Setting.allCases.map({ sources[$0] }) { values["config_file"] = Self.absolute(path) }
+    for case .file(let path, _)? in Setting.allCases.map({ sources[$0] }) {
+      values["config_file"] = Self.absolute(path)
+    }
     guard !insecure else { return values }
     values["ssl_ca_file"] = Self.absolute(ca) + "/clients.pem"
     values["ssl_cert_file"] = Self.absolute(certificate)

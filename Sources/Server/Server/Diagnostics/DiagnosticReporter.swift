@@ -2,6 +2,7 @@ import FSAPI
 import FSEncoding
 import FSNode
 import FSSchema
+import FSStore
 
 /// Produces the reports that other nodes and SQL's monitoring views request from this node.
 final class DiagnosticReporter {
@@ -38,6 +39,12 @@ final class DiagnosticReporter {
           json.add("rows", Array(reports.joined()))
           finish(Reply(outcome: .result, body: json.finish()))
         }
+      case .usage where query.argument.isEmpty:
+        try lanes.gather({ $0.reporter.storageUsage }) { (rows: [[UInt8]]) in
+          var json = JSONObjectWriter()
+          json.add("rows", rows)
+          finish(Reply(outcome: .result, body: json.finish()))
+        }
       case .workload:
         try lanes.gather({ $0.diagnostics.workload($0.reporter.workload) }) {
           finish(Reply(outcome: .result, body: Diagnostics.merge($0)))
@@ -59,6 +66,22 @@ final class DiagnosticReporter {
       default: finish(report(for: query))
       }
     } catch { finish(Reply(error)) }
+  }
+
+  /// The work of this lane's page cache and log, as a JSON object. Its members are named after the columns of SQL's statistics views.
+  private var storageUsage: [UInt8] {
+    // PostgreSQL's blocks have 8 KiB.
+    let blocksPerPage = UInt64(Store.pageBytes >> 13)
+    let journal = node.journalStatistics
+    var row = JSONObjectWriter()
+    row.add("blks_hit", node.pageCache.hits &* blocksPerPage)
+    row.add("blks_read", node.statistics.pageMisses &* blocksPerPage)
+    row.add("checksum_failures", node.statistics.corruptReplicasFound)
+    row.add("checkpoints_req", node.statistics.checkpoints)
+    row.add("wal_records", journal.recordsWritten)
+    row.add("wal_bytes", journal.bytesWritten)
+    row.add("wal_write", journal.blocksWritten)
+    return row.finish()
   }
 
   private func report(for query: DiagnosticQuery) -> Reply {

@@ -39,6 +39,8 @@ final class RangeScan {
   private let isReadToEnd: Bool
   /// The requests for whole batches that the shards have served in this run.
   private var resultsRead = 0
+  /// The rows that have been read in this run, apart from those that a shard has dropped or aggregated.
+  private(set) var rowsRead = 0
   /// See `beginReadingAhead`.
   private var readsAhead = false
 
@@ -88,6 +90,7 @@ final class RangeScan {
     runsProgram = false
     blockBytesMax = .max
     resultsRead = 0
+    rowsRead = 0
   }
 
   var isFinished: Bool { reader.isFinished && !decoder.hasRows }
@@ -117,6 +120,7 @@ final class RangeScan {
     }
     guard decoder.hasRows else { return .rows(DecodedRows()) }
     environment.charge(work: decoder.work)
+    rowsRead &+= decoder.block.count
     return try decodeBlock(into: vectors)
   }
 
@@ -143,6 +147,7 @@ final class RangeScan {
   private func next(from helpers: ParallelScan, into vectors: [Vector], _ environment: any ExecutionEnvironment) throws
     -> Step
   {
+    defer { rowsRead &+= helpers.takeRowsRead() }
     switch try helpers.next(environment) {
     case .batch(.rows(let decoded, let source)):
       for position in vectors.indices { vectors[position].swapContents(with: source[position]) }
@@ -191,6 +196,7 @@ final class RangeScan {
       state = .reading
     }
     environment.charge(work: result.byteCount / 16)
+    rowsRead &+= result.rowCount
     return isGrouping ? .aggregates(result) : .rows(try decoder.decodeRows(of: result, into: vectors))
   }
 }

@@ -54,7 +54,10 @@ final class TableScanOperator: Operator {
   private let isReadToEnd: Bool
   /// The table or the index whose scans are counted, and its counters from the first run on. A combination counts its own.
   private let countedRelation: OID?
+  private let countsIndex: Bool
   private var usage: UsageCounters?
+  /// The rows that this run has read, apart from those that `rangeScan` has counted.
+  private var rowsRead = 0
   private var table: ResolvedLayout
   /// Nil if the scan reads the table itself.
   private var index: ResolvedLayout?
@@ -116,6 +119,7 @@ final class TableScanOperator: Operator {
     self.isReadToEnd = isReadToEnd
     let counted = (scan.access.index ?? (scan.access.isWhole ? nil : scan.table.primaryKey))?.oid ?? scan.table.oid
     countedRelation = given == nil && scan.access.combination == nil ? counted : nil
+    countsIndex = counted != scan.table.oid
     let ignoresKeys = scan.access.isWhole && !scan.access.providesOrder
     table = ResolvedLayout(ignoresKeys ? scan.table.ignoringCollatorVersions : scan.table, index: nil)
     if !scan.access.findsRowKeys, let used = scan.access.index { index = ResolvedLayout(scan.table, index: used) }
@@ -145,7 +149,18 @@ final class TableScanOperator: Operator {
     context.noteUse(of: table.layout)
   }
 
+  @inline(__always) private func countRowsRead() {
+    let count = exchange(&rowsRead, with: 0) &+ (rangeScan?.rowsRead ?? 0)
+    guard count > 0, !context.hidesRows, let usage else { return }
+    if countsIndex {
+      usage.rowsFetched.wrappingAdd(count, ordering: .relaxed)
+    } else {
+      usage.rowsScanned.wrappingAdd(count, ordering: .relaxed)
+    }
+  }
+
   override func release() {
+    countRowsRead()
     state = .starting
     blockRows = 0
     expectsKeys = false
@@ -199,6 +214,7 @@ final class TableScanOperator: Operator {
     guard expectsKeys else { return nil }
     state = .starting
     keys.points.recycle()
+    countRowsRead()
     rangeScan?.reset()
     entryReader?.reset()
     return 0
@@ -332,6 +348,7 @@ final class TableScanOperator: Operator {
   private func decodeNewBlock(_ decoder: BlockDecoder, _ environment: any ExecutionEnvironment) throws -> Int {
     guard decoder.hasRows else { return 0 }
     environment.charge(work: decoder.work)
+    rowsRead &+= decoder.block.count
     return try decodeBlock(decoder, environment)
   }
 
@@ -539,6 +556,7 @@ final class TableScanOperator: Operator {
     case .none: return 0
     case .decoded(let bytes):
       if bytes > SQLLimits.smallValueBytes { environment.noteValue(bytes: bytes) }
+      rowsRead &+= 1
       return 1
     case .entry: return try rowKeys.map { try lookUpRows($0, environment) } ?? 0
     case .copied: return try decodeNewBlock(blockDecoder(), environment)
