@@ -42,6 +42,46 @@ import Testing
     #expect(try error(of: "select from " + source) < 1.3)
   }
 
+  /// Returns the result of `pg_restore_extended_stats` for the object `s`.
+  private func restore(_ arguments: String) -> [String] {
+    let object = "'statistics_schemaname', 'public', 'statistics_name', 's', 'inherited', false"
+    return node.run("select pg_restore_extended_stats('schemaname', 'public', 'relname', 't', \(object), \(arguments))")
+  }
+
+  /// The arguments have the forms that pg_dump 19 writes.
+  @Test(arguments: [
+    (#"'n_distinct', '[{"attributes": [2, 3], "ndistinct": 20}]'::pg_ndistinct"#, "group by a, b"),
+    (
+      #"'dependencies', '[{"attributes": [2], "dependency": 3, "degree": 1.0}]'::pg_dependencies"#,
+      "where a = 13 and b = 3"
+    ),
+    (
+      "'most_common_vals', '{{13,3,n1}}'::text[], 'most_common_freqs', '{0.05}'::float8[], 'most_common_base_freqs', '{0.001}'::float8[]",
+      "where a = 13 and b = 3 and lower(c) = 'n1'"
+    ),
+    (#"'exprs', '[{"null_frac": "0", "n_distinct": "4"}]'::jsonb"#, "where lower(c) = 'n1'"),
+  ])
+  func aRestoredObjectCorrectsEstimatesUntilItIsCleared(arguments: String, clause: String) throws {
+    node.run("analyze t; create statistics s on a, b, lower(c) from t")
+    #expect(restore(arguments) == ["t"])
+    #expect(try error(of: "select from t " + clause) < 1.1)
+    node.run("select pg_clear_extended_stats('public', 't', 'public', 's', false)")
+    #expect(try error(of: "select from t " + clause) > 3)
+  }
+
+  @Test(arguments: [
+    #"'n_distinct', '[{"attributes": [1, 2], "ndistinct": 20}]'::pg_ndistinct"#,
+    #"'n_distinct', '[{"attributes": [2, -1], "ndistinct": 20}]'::pg_ndistinct"#, "'n_distinct', '[{'::pg_ndistinct",
+    #"'dependencies', '[{"attributes": [2], "dependency": 3, "degree": 7}]'::pg_dependencies"#,
+    "'most_common_vals', '{13,3}'::text[], 'most_common_freqs', '{1}'::float8[], 'most_common_base_freqs', '{1}'::float8[]",
+    "'most_common_vals', '{{x,3}}'::text[], 'most_common_freqs', '{1}'::float8[], 'most_common_base_freqs', '{1}'::float8[]",
+    "'most_common_freqs', '{1}'::float8[]", "'exprs', '[{}]'::jsonb",
+  ])
+  func statisticsThatDoNotFitAnObjectAreLeftOut(arguments: String) {
+    node.run("create statistics s on a, b from t")
+    #expect(restore(arguments) == ["f"])
+  }
+
   @Test func onlyTheOwnerCreatesObjectsAndSeesTheirData() {
     node.run("create role ann login; grant all on t to ann; grant all on schema public to ann")
     node.run("create statistics s on a, b from t; analyze t")

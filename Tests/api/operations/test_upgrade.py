@@ -403,7 +403,8 @@ class UpgradeFromPreviousRelease(Case):
                     self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, f"create view probe as {query}")
         for definition in ["view probe as select * from fs_last_commit()", "table probe (a bigint default fs_last_commit())",
                            "function probe() returns bigint return fs_last_commit()", "view probe as table fs_rewrites",
-                           "view probe as table fs_busiest_tenants", "view probe as table fs_sizes"]:
+                           "view probe as table fs_busiest_tenants", "view probe as table fs_sizes", "view probe as table pg_statistic",
+                           "table probe (a information_schema.sql_identifier)"]:
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, f"create {definition}")
         self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, "call fs_undistribute('{probe}')")
         for (name,) in new.execute("select oid::regtype::text from pg_type where typtype in ('b', 'r', 'm')").fetchall():

@@ -2,10 +2,13 @@
 
 import contextlib
 import os
+import pty
 import re
+import select
 import sqlite3
 import subprocess
 import tempfile
+import termios
 import unittest
 import urllib.parse
 from pathlib import Path
@@ -153,6 +156,57 @@ class Tools(unittest.TestCase):
 
     def test_adbc(self):
         self.assert_same_output(pypi.programs("sql") / "python", FILES / "arrow.py")
+
+    def test_adbc_statistics(self):
+        databases = [home.create("measured") for home in (self.home, self.original)]
+        for database in databases:
+            database.psql("""create table item as select n as id, n % 4 * 1.0::float8 as part, nullif(repeat('x', n % 3 * 5), '') as note
+                from generate_series(1, 300) n; analyze item""")
+        found, expected = (database.run(pypi.programs("sql") / "python", FILES / "arrow_statistics.py") for database in databases)
+        self.assertEqual(found, expected)
+        self.assertEqual(len(found.splitlines()), 10)
+
+    def test_migra_finds_the_same_differences(self):
+        scripts = []
+        for server in self.server, self.original:
+            uris = (each.uri(sslmode="require") for each in (server.create("unmigrated"), server))
+            done = subprocess.run([pypi.programs("sql") / "migra", "--unsafe", "--with-privileges", *uris], capture_output=True, text=True)
+            # This status means that there are differences.
+            self.assertEqual(done.returncode, 2, done.stderr)
+            scripts.append(done.stdout)
+        self.assertEqual(*scripts)
+
+    def test_pg_activity_shows_a_blocked_statement(self):
+        holder, waiter = (self.enterContext(contextlib.closing(psycopg.connect(**self.server.settings))) for _ in range(2))
+        holder.execute("update owner set mood = mood")
+        waiter.pgconn.send_query(b"select from owner for update")
+        terminal, device = pty.openpty()
+        self.addCleanup(os.close, terminal)
+        termios.tcsetwinsize(device, (40, 250))
+        tool = subprocess.Popen(
+            [pypi.programs("sql") / "pg_activity", "--refresh", "0.5", "--hide-queries-in-logs", "--db-size", "--tempfiles", "--walreceiver",
+             self.server.uri(sslmode="require")],
+            stdin=device, stdout=device, stderr=device, env={**os.environ, "TERM": "xterm"})
+        os.close(device)
+        self.addCleanup(tool.wait)
+        self.addCleanup(tool.kill)
+        screens = {b"1": r"\d+ temp files.*RUNNING QUERIES.*select from owner", b"2": "WAITING QUERIES.*select from owner",
+                   b"3": "BLOCKING QUERIES.*update owner"}
+        for key, pattern in screens.items():
+            output = bytearray()
+
+            def is_shown():
+                # The tool discards the keys that it gets while it asks the terminal for its features.
+                if tool.poll() is None:
+                    os.write(terminal, key)
+                while select.select([terminal], [], [], 0.1)[0]:
+                    try:
+                        output.extend(os.read(terminal, 1 << 16))
+                    except OSError as error:
+                        raise RuntimeError(f"pg_activity has ended:\n{output[-3000:].decode(errors='replace')}") from error
+                return re.search(pattern, re.sub(r"\x1b[\[(][0-9;?]*[a-zA-Z]", "", output.decode(errors="replace")), re.DOTALL)
+
+            self.cluster.wait(is_shown, f"pg_activity shows {pattern}")
 
     def test_pgloader_migrates_from_sqlite(self):
         source = self.directory / "source.db"

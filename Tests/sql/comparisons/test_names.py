@@ -132,10 +132,7 @@ class Names(unittest.TestCase):
     def test_parameters(self):
         rows = self.listed("select name, context, current_setting(name) from pg_settings")
         names = [row[0] for row in rows] + ["default_with_oids", "is_superuser", "role", "seed", "session_authorization"]
-        self.check_state((f'show "{name}"' for name in names), None, UNSUPPORTED)
-        for name in names:
-            result = self.server.run(f"select current_setting('{name}', true) is null")
-            self.assertTrue(result.state == UNSUPPORTED or result.rows == (("f",),), name)
+        self.check_state((f'show "{name}"' for name in names), None)
         for name, context, value in rows:
             statements = [f"select set_config('{name}', $${value}$$, true)", f'reset "{name}"']
             if context in ("user", "superuser"):

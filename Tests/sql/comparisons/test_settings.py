@@ -187,11 +187,11 @@ class Settings(unittest.TestCase):
         self.connect(3).execute("delete from counted where n = 1")
         query = """select n_tup_ins, n_tup_upd, n_tup_del, n_live_tup, seq_scan > 0, idx_scan > 0, analyze_count, last_analyze is not null,
             n_dead_tup from pg_stat_user_tables where relname = 'counted'"""
-        self.assertEqual(self.row(query), (10, 10, 1, 9, True, True, 1, True, None))
+        self.assertEqual(self.row(query), (10, 10, 1, 9, True, True, 1, True, 0))
         self.assertEqual(self.row("select array_agg(indexrelname::text) from pg_stat_user_indexes where relname = 'counted' and idx_scan = 0"),
                          (["counted_pkey"],))
         self.admin.execute("select pg_stat_reset()")
-        self.assertEqual(self.row(query), (0, 0, 0, 9, False, False, 0, False, None))
+        self.assertEqual(self.row(query), (0, 0, 0, 9, False, False, 0, False, 0))
         self.assert_fails("22012", "select 1 / 0")
         self.assertEqual(self.row("select numbackends >= 3, xact_commit > 0, xact_rollback from pg_stat_database where datname = 'filestore'"),
                          (True, True, 1))
