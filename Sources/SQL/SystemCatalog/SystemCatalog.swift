@@ -8,8 +8,10 @@ package struct SystemCatalog: BuiltInCatalog {
   package init() {}
 
   package var functions: FunctionTable { .builtIn }
-  package var listedSettings: [(name: String, summary: String)] {
-    ParameterListing.names.map { ($0, ParameterListing.summary(of: $0)) }
+
+  package func listedSettings(_ session: SessionState) throws -> [(name: String, summary: String)] {
+    let listing = ParameterListing(session)
+    return try listing.readableNames().map { ($0, listing.summary(of: $0)) }
   }
 
   package func systemTables(of version: PostgresVersion) -> SystemTableSet {
@@ -57,6 +59,7 @@ extension FunctionTable {
     StatementFunctions.add(to: &table)
     CollationListing.addFunctions(to: &table)
     table.addNew(ToolFunctions.add)
+    table.addNew(StatisticsImport.addFunctions)
     table.addNew(ExtensionListing.addFunctions)
     return table
   }()

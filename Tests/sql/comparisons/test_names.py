@@ -61,8 +61,8 @@ class Names(unittest.TestCase):
 
     @staticmethod
     def built_in(types):
-        """Enum types have different OIDs in the two servers, and FileStore's access lists are arrays of text."""
-        return [None if oid >= 16_384 else 1009 if oid == 1034 else oid for oid in types]
+        """Only the OIDs below 10000 are the same in the two servers, and FileStore's access lists are arrays of text."""
+        return [None if oid >= 10_000 else 1009 if oid == 1034 else oid for oid in types]
 
     def check_state(self, statements, *states):
         results = ((statement, self.server.run(statement)) for statement in statements)
@@ -132,10 +132,7 @@ class Names(unittest.TestCase):
     def test_parameters(self):
         rows = self.listed("select name, context, current_setting(name) from pg_settings")
         names = [row[0] for row in rows] + ["default_with_oids", "is_superuser", "role", "seed", "session_authorization"]
-        self.check_state((f'show "{name}"' for name in names), None, UNSUPPORTED)
-        for name in names:
-            result = self.server.run(f"select current_setting('{name}', true) is null")
-            self.assertTrue(result.state == UNSUPPORTED or result.rows == (("f",),), name)
+        self.check_state((f'show "{name}"' for name in names), None)
         for name, context, value in rows:
             statements = [f"select set_config('{name}', $${value}$$, true)", f'reset "{name}"']
             if context in ("user", "superuser"):
@@ -161,7 +158,7 @@ class Names(unittest.TestCase):
         self.check_state([
             "set default_with_oids = true",
             "set array_nulls = off", "set temp_tablespaces = a, b", "select circle('1,2,3')",
-            "create text search dictionary d (template = ispell)", "select 'hashmacaddr'::regproc",
+            "create text search dictionary d (template = ispell)", "select 'hashvarlena'::regproc",
             "select a.count from author a", "select row('a') ~~ row('b')", "grant pg_read_server_files to admin"], UNSUPPORTED)
 
     def test_messages_use_the_words_of_sql(self):
