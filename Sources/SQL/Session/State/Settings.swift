@@ -509,8 +509,8 @@ package final class Settings {
   package var dumpsExpiry: Bool { values[Name("filestore.dump_expiry")] != "off" }
   package var dumpsSharding: Bool { values[Name("filestore.dump_sharding")] == "on" }
 
-  var usesHints: Bool { values["pg_hint_plan.enable_hint"] != "off" }
-  var usesHintTable: Bool { values["pg_hint_plan.enable_hint_table"] != "off" }
+  var usesHints: Bool { values[Name("pg_hint_plan.enable_hint")] != "off" }
+  var usesHintTable: Bool { values[Name("pg_hint_plan.enable_hint_table")] != "off" }
 
   /// The value of `filestore.expiry_delay`.
   package var expiryDelayMilliseconds: Int64 {
