@@ -398,8 +398,8 @@ let cachedAllocations = LinkerSetting.unsafeFlags(
 
 func llvmOptions(_ options: String...) -> [String] { options.flatMap { ["-Xllvm", "-\($0)"] } }
 
-/// A profile has no values, and the names of its functions have no directories.
-let profileFormat = llvmOptions("disable-vp", "static-func-full-module-prefix=false")
+/// A profile has no values.
+let profileFormat = llvmOptions("disable-vp")
 
 /// The counters are mapped to their file, so a node that is killed loses none. That rules out the profiling of values.
 let profileGeneration =
