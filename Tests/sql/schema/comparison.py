@@ -8,7 +8,8 @@ from connection import Result
 from . import changes, integrity, state, steps
 from .differences import Difference, Found, Remedy, explanation
 
-FIRST_USER_OID = 16384
+# The types of extensions have fixed OIDs from here on in FileStore, and those of users' objects in PostgreSQL.
+FIRST_EXTENSION_OID = 15_000
 
 
 class _Explained(Exception):
@@ -54,7 +55,7 @@ def outcome(session, step):
 
 
 def built_in_types(result):
-    return [oid if oid < FIRST_USER_OID else None for oid in result.types]
+    return [oid if oid < FIRST_EXTENSION_OID else None for oid in result.types]
 
 
 def may_have_computed_rows(result):

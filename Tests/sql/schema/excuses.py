@@ -798,6 +798,13 @@ def attribute_of_a_type_in_use(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def replacement_needs_no_execute(difference):
+    """PostgreSQL checks a new body only for a role that may execute the routine, even if that role is its owner (Docs/SQL/Functions.md)."""
+    name = re.match(r"create or replace (?:function|procedure) (?:\w+\.)?(\w+)", difference.step)
+    return bool(name) and difference.states == (None, "42501") and difference.theirs.message == f"permission denied for function {name[1]}"
+
+
+@rule(Remedy.OMIT_STEP)
 def two_changes_of_one_type(difference):
     """PostgreSQL refuses to change a column's type twice in one statement too, unless the first change keeps the type."""
     return refuses(difference, "twice")

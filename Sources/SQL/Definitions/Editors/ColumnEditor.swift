@@ -79,7 +79,7 @@ struct ColumnEditor {
         throw SQLError.indeterminateCollation(for: "column \"\(column.name)\"")
       }
       if let definition = column.type.definition {
-        guard !definition.object.isBuiltIn else {
+        guard !definition.object.isBuiltIn || InformationDomains.oids.contains(definition.object) else {
           throw SQLError.unsupported("a column with the row type of a system table")
         }
         guard definition.object < TableDescriptor.firstImplicitOID else {
