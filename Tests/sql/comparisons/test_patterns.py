@@ -95,4 +95,4 @@ class Patterns(unittest.TestCase):
 
     def test_the_memory_of_a_pattern_is_limited(self):
         self.assertIn(self.ours.run("select 'a' ~ repeat('(a)', 20000000)").state, ("53200", "2201B"))
-        self.assertEqual(self.ours.require("select 'a' ~ '(a)'").rows, (("t",),))
+        self.assertEqual(self.ours.require("select 'a' ~ repeat('()', 10000)").rows, (("t",),))

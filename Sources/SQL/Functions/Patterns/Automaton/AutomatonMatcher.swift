@@ -29,11 +29,10 @@ final class AutomatonMatcher: RegularExpression {
     groupCount = parser.lexer.groupCount
     lowercase = parser.lexer.options.ignoresCase ? rules.lowercase : nil
     var tree = parser.tree
-    plan = try CapturePlan(root, &tree)
+    plan = try CapturePlan(root, &tree, memory, context)
     traits = plan[plan.root].traits
-    try memory.resize(to: tree.byteCount)
     let alphabet = try Alphabet(tree, rules, context)
-    try memory.add(plan.byteCount + alphabet.byteCount)
+    try memory.add(alphabet.byteCount)
     automata = Automata(tree, root: root, alphabet, context.memory)
   }
 

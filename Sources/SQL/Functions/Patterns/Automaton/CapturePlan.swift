@@ -47,15 +47,33 @@ struct CapturePlan {
     var groups = 0..<0
   }
 
-  private var parts: [Part] = []
-  private(set) var root: PartID = 0
-
-  var byteCount: Int { parts.capacity * MemoryLayout<Part>.stride }
+  private let parts: [Part]
+  let root: PartID
 
   subscript(id: PartID) -> Part { parts[id] }
 
-  /// Adds the nodes of the parts to the tree. Throws 54001.
-  init(_ node: NodeID, _ tree: inout PatternTree) throws { root = try plan(node, &tree) }
+  /// Adds the nodes of the parts to the tree. `memory` then pays for both. Throws 53200, 54001, and the session's interruption.
+  init(_ node: NodeID, _ tree: inout PatternTree, _ memory: MemoryReservation, _ context: any FunctionContext) throws {
+    var builder = Builder(memory: memory, context: context)
+    root = try builder.plan(node, &tree)
+    parts = builder.parts
+  }
+}
+
+private struct Builder {
+  typealias PartID = CapturePlan.PartID
+  typealias NodeID = PatternTree.NodeID
+  typealias Part = CapturePlan.Part
+  typealias Traits = CapturePlan.Traits
+
+  var parts: [Part] = []
+  let memory: MemoryReservation
+  let context: any FunctionContext
+
+  private func charge(_ tree: PatternTree) throws {
+    try context.checkInterruptOccasionally()
+    try memory.resize(to: tree.byteCount + parts.capacity * MemoryLayout<Part>.stride)
+  }
 
   private mutating func add(_ kind: Part.Kind, _ node: NodeID, _ traits: Traits) -> PartID {
     let groups: [Range<Int>] =
@@ -75,8 +93,9 @@ struct CapturePlan {
   }
 
   /// Plans an alternation, a branch or an atom.
-  private mutating func plan(_ node: NodeID, _ tree: inout PatternTree) throws -> PartID {
+  mutating func plan(_ node: NodeID, _ tree: inout PatternTree) throws -> PartID {
     try StackGuard.check()
+    try charge(tree)
     switch tree[node] {
     case .sequence(let items): return try plan(branch: items, &tree)
     case .alternation(let nodes):
@@ -95,12 +114,12 @@ struct CapturePlan {
 
   /// A branch is divided around each item that has a capture, a back reference, or a preference that conflicts with earlier ones.
   private mutating func plan(branch items: ArraySlice<NodeID>, _ tree: inout PatternTree) throws -> PartID {
-    /// A part, the position of its first item, and the traits that it passes to the branch if other items follow it.
-    var pieces: [(part: PartID, start: Int, traits: Traits)] = []
+    /// A part, and the traits that it passes to the branch if other items follow it.
+    var pieces: [(part: PartID, traits: Traits)] = []
     var run = (start: items.startIndex, traits: Traits())
     func endRun(at end: Int, _ tree: inout PatternTree) throws {
       let node = try tree.add(.sequence(items[run.start..<end]))
-      pieces.append((add(.undivided, node, run.traits), run.start, run.traits))
+      pieces.append((add(.undivided, node, run.traits), run.traits))
     }
     for position in items.indices {
       var atomNode = items[position]
@@ -117,13 +136,14 @@ struct CapturePlan {
         continue
       }
       if run.start < position { try endRun(at: position, &tree) }
-      pieces.append((try plan(atom, atomNode, repeated: count, as: items[position], traits, &tree), position, traits))
+      pieces.append((try plan(atom, atomNode, repeated: count, as: items[position], traits, &tree), traits))
       run = (position + 1, Traits())
     }
     if run.start < items.endIndex || pieces.isEmpty { try endRun(at: items.endIndex, &tree) }
     var rest = pieces.removeLast().part
     for piece in pieces.reversed() {
-      let node = try tree.add(.sequence(items[piece.start...]))
+      try charge(tree)
+      let node = try tree.add(.sequence([parts[piece.part].node, parts[rest].node]))
       rest = add(.concatenation(piece.part, rest), node, piece.traits.followed(by: parts[rest].traits))
     }
     return rest
