@@ -58,6 +58,8 @@ package final class PreparedStatement {
   package var returnsRowKeys = false
 
   private var planned: KeptPlan?
+  /// Whether the statement has offered a plan to the cache. A further one shows that it repeats.
+  private var hasOfferedPlan = false
   private var variants = PlanVariants()
   /// The pool of the copy that `narrow` has returned, until `start`.
   private var selectedLeaves: OperatorPool?
@@ -530,7 +532,7 @@ package final class PreparedStatement {
       return
     }
     let sharedBytes = 1_024 + bytes
-    guard engine.plans.admits(shape, planBytes: sharedBytes) else { return }
+    guard exchange(&hasOfferedPlan, with: true) || engine.plans.admits(shape, planBytes: sharedBytes) else { return }
     plan.memory = nil
     let shared = SharedPlan(
       plan, template, scope: scope.key, parameterTypes: types, declaredTypes: declaredTypes, byteCount: sharedBytes)
