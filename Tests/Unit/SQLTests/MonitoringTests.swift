@@ -108,6 +108,14 @@ import Testing
     #expect(statistics("total_ms, mean_ms, p99_ms, max_ms", like: "select pg_sleep%") == ["4240|21.2|10.24|2250"])
   }
 
+  @Test func aTableWithoutARowCountIsPlannedAsOneWithoutStatistics() {
+    node.raiseClusterVersion(to: .fourth)
+    node.run(["create table u (a int)", "insert into u select generate_series(1, 500)"])
+    let unanalyzed = node.run("explain table u")
+    node.run(["analyze u", "select pg_clear_relation_stats('public', 'u')"])
+    #expect(node.run("explain table u") == unanalyzed)
+  }
+
   @Test func evictionKeepsFrequentStatements() {
     node.run(Array(repeating: "select 1 as frequent", count: 50))
     node.run((0..<2 * StatementStatistics.entriesMax).map { "select 1 as rare\($0)" })

@@ -49,7 +49,7 @@ struct Estimator {
     return constants.count == operands.count ? rows(constants) : literals?.estimate(on: operands, rows: rows)
   }
 
-  func rows(of scan: Scan) -> Double { scan.statistics.map { max(1, $0.rows) } ?? Self.tableRows }
+  func rows(of scan: Scan) -> Double { scan.statistics?.knownRows.map { max(1, $0) } ?? Self.tableRows }
 
   /// System tables have no statistics. One that has keys is taken to be large, so that a plan stays good as the catalog grows.
   private func rows(of scan: CatalogScan) -> Double {

@@ -54,7 +54,7 @@ extension Scan {
   /// Sets `statistics` to the number of rows in the table and its inheritors. It stays nil if ANALYZE has found none.
   mutating func addStatistics(ofHierarchyIn catalog: StoredCatalog) {
     let members = [table] + catalog.inheritors(of: table)
-    let counts: [Double] = members.compactMap { catalog.statistics(of: $0.oid)?.rows }
+    let counts: [Double] = members.compactMap { catalog.statistics(of: $0.oid)?.knownRows }
     guard counts.contains(where: { $0 > 0 }) else { return }
     statistics = TableStatistics(table: table.oid, rows: counts.reduce(0, +), columns: [])
   }
