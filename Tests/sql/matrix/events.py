@@ -597,7 +597,8 @@ class Subscriber(Event, name="subscriber"):
         self.wait(database, lambda session: session.rows(has_applied))
         self.target.execute(f"drop subscription follow_{database}", database)
         # Sequences are not replicated.
-        for sequence, value in features[0].session().rows("select sequencename, last_value from pg_sequences where last_value is not null"):
+        used = "select schemaname || '.' || sequencename, last_value from pg_sequences where last_value is not null"
+        for sequence, value in features[0].session().rows(used):
             self.target.execute(f"select setval('{sequence}', {value})", database)
 
     def after_set_up(self):
