@@ -116,6 +116,22 @@ import Testing
     #expect(node.run("explain table u") == unanalyzed)
   }
 
+  @Test func restoringStatisticsRunsNoConstraintOfADomain() {
+    node.raiseClusterVersion(to: .fourth)
+    node.run([
+      "create sequence calls",
+      "create function counted(int) returns bool language sql as 'select nextval(''calls'') > 0'",
+      "create domain checked as int check (counted(value))", "create type pair as (a checked)",
+      "create table u (plain checked, list checked[], nested pair)",
+    ])
+    for (column, values) in [("plain", "{1,2}"), ("list", #"{"{1}","{2}"}"#), ("nested", "{(1),(2)}")] {
+      let arguments = "'schemaname', 'public', 'relname', 'u', 'attname', '\(column)', 'inherited', false"
+      let result = node.run("select pg_restore_attribute_stats(\(arguments), 'histogram_bounds', '\(values)'::text)")
+      #expect(result == [column == "plain" ? "t" : "f"])
+    }
+    #expect(node.run("select is_called from calls") == ["f"])
+  }
+
   @Test func evictionKeepsFrequentStatements() {
     node.run(Array(repeating: "select 1 as frequent", count: 50))
     node.run((0..<2 * StatementStatistics.entriesMax).map { "select 1 as rare\($0)" })

@@ -101,6 +101,11 @@ final class StatisticsArguments {
 
   /// Reads texts, which may be null, as values of the types in turn. Returns nil, with a warning, if one is invalid.
   func parse(_ texts: [Datum], as types: [SQLType], for name: String) throws -> [Datum]? {
+    // The constraints of a domain are the code of its owner, which must not run with the rights of a role that loads statistics.
+    guard !types.contains(where: { $0.base.hasDomains }) else {
+      warn("\"\(name)\" is ignored, because its values contain a domain")
+      return nil
+    }
     let memory = MemoryReservation(call.context.memory)
     var parsed: [Datum] = []
     for (position, text) in texts.enumerated() {
