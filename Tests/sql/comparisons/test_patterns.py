@@ -72,6 +72,11 @@ class Patterns(unittest.TestCase):
         self.compare(f"""select l, array(select regexp_matches('{letters}' collate {collation}, l, 'gi'))
             from regexp_split_to_table('{letters[::7]}ǅİıſ\u212a', '') l""" for collation in COLLATIONS[1:])
 
+    def test_a_name_has_the_collation_c(self):
+        self.compare(f"select {expression} from (values ('tä'::name)) v (n)" for expression in (
+            r"n ~ '^\w+$', n ~* 'Ä', n::text ~ '^\w+$'", r"regexp_replace(n, '\W', '_')", "n similar to '[[:alpha:]]+'",
+            r'''n collate "default" ~ '^\w+$' '''))
+
     def test_input_on_which_backtracking_fails(self):
         words = "(select string_agg('w' || g, '|') from generate_series(1, 5000) g)"
         self.compare(f"select {expression}" for expression in (

@@ -53,7 +53,8 @@ extension Binder {
     if function.needsSpecialArgument, let adapted = try SystemColumnBinder(self).adapt(function, converted) {
       return adapted
     }
-    let variant = usesCollations && isCollated ? try CollationBinder(self).adapt(function, to: &converted) : function
+    let isAdapted = isCollated && (usesCollations || CollationBinder.takesPattern(function))
+    let variant = isAdapted ? try CollationBinder(self).adapt(function, to: &converted) : function
     let isOfUserRange = function.needsRange && result.definition != nil
     var call = Expression(
       .call(guarded(variant)), converted, type: isOfUserRange ? names.catalog.resolved(result) : result)

@@ -133,7 +133,14 @@ package struct CollationBinder {
     {
       return variant
     }
-    return derivation.collation == nil ? function : variants[definition.locale.letters] ?? function
+    guard derivation.collation == nil else { return variants[definition.locale.letters] ?? function }
+    return derivation.effective == .c ? Self.variantsForNames[ObjectIdentifier(function)] ?? function : function
+  }
+
+  /// Whether a function needs `adapt` even if the statement has no collations, because an argument can be a `name`.
+  static func takesPattern(_ function: Function) -> Bool {
+    function.comparison == nil && function.parameters.count > 1 && function.parameters[1] == .text
+      && variantsForNames[ObjectIdentifier(function)] != nil
   }
 
   private func comparing(_ arguments: inout [Expression], with function: Function, _ definition: CollationDefinition)
@@ -162,29 +169,45 @@ package struct CollationBinder {
     "array_remove", "array_replace", "hashbpchar", "hashbpcharextended", "hash_array", "hash_array_extended",
   ]
 
-  /// The functions and operators that read `Call.letters`.
-  private static let sensitiveNames = """
-    lower upper initcap ~~* !~~* ~ !~ ~* !~* substring regexp_count regexp_instr regexp_like regexp_match
-    regexp_matches regexp_replace regexp_split_to_array regexp_split_to_table regexp_substr
-    """
+  /// The functions and operators that read `Call.letters`: those that map case, and those of regular expressions.
+  private static let caseFunctions = functions(named: "lower upper initcap ~~* !~~*")
+  private static let patternFunctions = functions(
+    named: """
+      ~ !~ ~* !~* substring regexp_count regexp_instr regexp_like regexp_match regexp_matches regexp_replace
+      regexp_split_to_array regexp_split_to_table regexp_substr
+      """)
+
+  private static func functions(named names: String) -> [Function] {
+    names.split(whereSeparator: \.isWhitespace).flatMap { FunctionTable.standard.named(String($0)) }
+  }
 
   /// Each variant exists once, so that equal calls compare as equal. Never iterated.
   private static let variants: [ObjectIdentifier: [Letters: Function]] = {
     var variants: [ObjectIdentifier: [Letters: Function]] = [:]
-    for function in sensitiveNames.split(whereSeparator: \.isWhitespace).flatMap({
-      FunctionTable.standard.named(String($0))
-    }) {
+    for function in caseFunctions + patternFunctions {
       for letters in Letters.allCases {
-        variants[ObjectIdentifier(function), default: [:]][letters] = variant(of: function, with: letters)
+        variants[ObjectIdentifier(function), default: [:]][letters] = variant(of: function) { _ in letters }
       }
     }
     return variants
   }()
 
-  private static func variant(of function: Function, with letters: Letters) -> Function {
+  /// A `name` has the collation "C", which the objects that were built with PCRE2 must go on ignoring. Never iterated.
+  private static let variantsForNames: [ObjectIdentifier: Function] = {
+    var variants: [ObjectIdentifier: Function] = [:]
+    for function in patternFunctions {
+      variants[ObjectIdentifier(function)] = variant(of: function) { $0.patternVersion == .pcre2 ? nil : .ascii }
+    }
+    return variants
+  }()
+
+  /// `letters` returns nil for those of the database.
+  private static func variant(of function: Function, letters: @escaping @Sendable (any FunctionContext) -> Letters?)
+    -> Function
+  {
     @Sendable func collated(_ call: Call) -> Call {
       var call = call
-      call.collationLetters = letters
+      call.collationLetters = letters(call.context)
       return call
     }
     let body: Function.Body =
