@@ -154,7 +154,7 @@ STATEMENTS = {
     # ANALYZE skips the tables of others with a warning.
     "maintenance": ("analyze t", None), "transaction": ("savepoint s", None), "show": ("show timezone", None),
     "discard": ("discard plans", None), "prepare": ("prepare q as select * from t", None), "deallocate": ("deallocate all", None),
-    "setConstraints": ("set constraints all deferred", None), "notification": ("listen x; notify x", None),
+    "load": ("load 'pg_hint_plan'", None), "setConstraints": ("set constraints all deferred", None), "notification": ("listen x; notify x", None),
     "createTable": ("create table n (id integer)", CREATE), "createTableAs": ("create table n as select 1", CREATE),
     "createSequence": ("create sequence n", CREATE), "view": ("create view n as select 1", CREATE),
     "createTypedTable": ("create table n of pair", CREATE),
