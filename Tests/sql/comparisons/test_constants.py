@@ -81,10 +81,12 @@ class Effects(unittest.TestCase):
         self.assertIn("Join", str(session.require("explain select a.k from t a left join t b using (k)").rows))
 
     def test_rows_come_in_small_batches(self):
-        connection = Connection(self.server).connection
-        connection.send_query(b"select 1 / (6 - i) from generate_series(1, 9) i")
+        session = Connection(self.server)
+        session.require("create function passes(i int) returns bool immutable language plpgsql as 'begin return 1 / (6 - i) >= 0; end'")
+        connection = session.connection
+        connection.send_query(b"select i from generate_series(1, 9) i where passes(i)")
         connection.set_single_row_mode()
-        # The third batch fails as a whole.
+        # The third batch fails as a whole, because a filter does not call a routine again to find the bad row.
         self.assertEqual(sum(result.ntuples for result in iter(connection.get_result, None)), 4)
 
     def test_some_scripts_keep_their_results(self):
