@@ -110,7 +110,8 @@ extension FileStore.Lock {
     while true {
       let event: FileStore.ChangeEvent?
       do throws(FileStoreError) { event = try await events.next(isolation: #isolation) } catch {
-        guard error.problem?.code == "cursor-too-old" else { throw error }
+        // The table has moved after the watch's snapshot was read, or before.
+        guard error.problem?.code == "cursor-too-old" || error.problem?.code == "snapshot-too-old" else { throw error }
         try await Task.sleep(for: .milliseconds(50))
         events = table.watch(key, from: .snapshot).makeAsyncIterator()
         hasState = false

@@ -183,7 +183,7 @@ class AsyncElection:
                         has_state = True
                 return
             except Rejected as error:
-                if error.problem.code != "cursor-too-old":
+                if error.problem.code not in ("cursor-too-old", "snapshot-too-old"):
                     raise
             await asyncio.sleep(_REWATCH_PAUSE)
 
