@@ -112,7 +112,7 @@ extension Binder {
           return try self.call(call.name.name, [])
         }
       }
-      // A dump of statistics has such literals. As in the system tables, `text` stands in for their types.
+      // A dump of statistics has such literals. As in the system tables, `text` replaces their types.
       if name.name.name == "pg_ndistinct" || name.name.name == "pg_dependencies", case .string = operand.kind,
         name.name.schema ?? "pg_catalog" == "pg_catalog", activeRecorder == nil, !isInDefinition,
         try names.findType(name.name) == nil

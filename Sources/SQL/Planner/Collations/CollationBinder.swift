@@ -192,7 +192,7 @@ package struct CollationBinder {
     return variants
   }()
 
-  /// A `name` has the collation "C", which the objects that were built with PCRE2 must go on ignoring. Never iterated.
+  /// A `name` has the collation "C", which the objects that were built with PCRE2 must still ignore. Never iterated.
   private static let variantsForNames: [ObjectIdentifier: Function] = {
     var variants: [ObjectIdentifier: Function] = [:]
     for function in patternFunctions {

@@ -181,7 +181,7 @@ final class PlanCache: Sendable {
     return found?.entry.shape.hasSameBytes(as: shape.bytes) == true ? found : nil
   }
 
-  /// Returns whether a plan of this size in bytes should be added. If not, the next request for the same shape is granted.
+  /// Returns whether a plan of this size in bytes should be added. If not, `Doorkeeper` remembers the shape for a while.
   func admits(_ shape: StatementShape, planBytes: Int) -> Bool {
     let bytes = Entry.byteCount(shapeBytes: shape.bytes.count) + planBytes
     let hash = shape.bytes.withBytes { stableHash($0) }

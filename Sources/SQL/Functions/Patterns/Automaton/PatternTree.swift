@@ -51,7 +51,7 @@ struct PatternTree {
   private(set) var assertions: [Assertion] = []
   private(set) var byteCount = 0
 
-  /// The instructions of one NFA. PostgreSQL's limit is lower.
+  /// The most instructions that one NFA may have.
   private static let sizeMax = 1 << 21
 
   var count: Int { nodes.count }
