@@ -305,15 +305,22 @@ package final class TransactionCoordinator {
   }
 
   /// Tells the leaders of the locked shards to release locks. Those that the message does not reach expire.
+  ///
+  /// Nil for `generations` reports the transaction's end. The shards in which it has only intents get that message too.
   func unlock(_ transaction: Transaction, generations: Range<UInt32>?) {
-    for locked in transaction.lockedShards {
-      let shard = locked.shard
-      guard let replica = replicaSet.replica(shard), let leader = replica.leader else { continue }
-      if leader == lane.settings.me.node {
-        participant.unlock(replica, transaction.id, generations: generations)
-      } else {
-        peerSet.send(.transactions(.unlock(shard, transaction.id, generations: generations)), to: leader)
-      }
+    for locked in transaction.lockedShards { unlock(transaction.id, in: locked.shard, generations: generations) }
+    guard generations == nil else { return }
+    for (shard, _) in transaction.participants where !transaction.lockedShards.contains(where: { $0.shard == shard }) {
+      unlock(transaction.id, in: shard, generations: nil)
+    }
+  }
+
+  @inline(__always) private func unlock(_ id: TransactionID, in shard: ShardID, generations: Range<UInt32>?) {
+    guard let replica = replicaSet.replica(shard), let leader = replica.leader else { return }
+    if leader == lane.settings.me.node {
+      participant.unlock(replica, id, generations: generations)
+    } else {
+      peerSet.send(.transactions(.unlock(shard, id, generations: generations)), to: leader)
     }
   }
 

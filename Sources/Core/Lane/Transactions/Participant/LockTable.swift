@@ -80,6 +80,8 @@ package final class LockTable {
   var barriers: [(handle: RequestHandle, barrier: WriteBarrier)] = []
   /// The transactions with intents at the last sweep, by their begin. It names those that waiters know only by that.
   var writers: [Timestamp: TransactionID] = [:]
+  /// The transactions that have ended at their coordinators, and may still have intents here, by their begin. Never iterated.
+  var endedWriters: Set<Timestamp> = []
   /// The epoch of the span for which the locks were granted.
   var epoch: UInt64
   /// No further transaction may store intents until this time.
@@ -103,7 +105,9 @@ package final class LockTable {
   func close() { counter.add(-locks.count) }
 
   var count: Int { locks.count }
-  var isEmpty: Bool { locks.count == 0 && holders.isEmpty && waiters.isEmpty && barriers.isEmpty }
+  var isEmpty: Bool {
+    locks.count == 0 && holders.isEmpty && waiters.isEmpty && barriers.isEmpty && endedWriters.isEmpty
+  }
   var hasReleased: Bool { !released.isEmpty }
 
   private func find(_ key: [UInt8]) -> RowLocks.Index? { key.withBytes { locks.find($0) } }

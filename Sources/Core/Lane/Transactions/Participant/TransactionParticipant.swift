@@ -12,6 +12,7 @@ import FSTables
 /// - Only a leader has a lock table, and every replica with one is listed.
 /// - A lock request reads its rows only after the earlier writes that took no locks are applied.
 /// - A transaction's command is proposed only while all its locks in the shard are held.
+/// - A transaction that has ended never makes a request fail with a lock conflict. The request waits for its intents instead.
 /// - A run is proposed only while no other transaction has locked its rows, and counts as a write that took no locks.
 package final class TransactionParticipant {
   let lane: Lane
@@ -258,6 +259,7 @@ package final class TransactionParticipant {
 
   /// Handles a coordinator's message that a transaction has ended, or has rolled back to a savepoint.
   package func unlock(_ replica: Replica, _ id: TransactionID, generations: Range<UInt32>?) {
+    if generations == nil, replica.machine.totals.transactions.participants > 0 { noteEnd(of: id, in: replica) }
     guard let locks = replica.locks else { return }
     if let generations {
       withdrawRequests(of: id, generations: generations, in: replica)
@@ -272,6 +274,21 @@ package final class TransactionParticipant {
       guard let key = locks.waiters[handle]?.key else { continue }
       fail(replica, handle, Conflict(.aborted, key: key))
     }
+  }
+
+  /// Remembers that a transaction has ended, because the shard may apply its outcome much later than its client learns it.
+  private func noteEnd(of id: TransactionID, in replica: Replica) {
+    // A prepared holder keeps its locks and its own mark until the shard has the outcome.
+    guard replica.isLeader, replica.locks?.holder(id)?.isPrepared != true else { return }
+    locks(of: replica).endedWriters.insert(id.begin)
+    lane.hooks.watchIntents(replica)
+  }
+
+  /// Whether a transaction that has intents or stored locks in the shard only awaits their resolution.
+  private func hasEnded(_ id: TransactionID, in replica: Replica) throws(PageMissing) -> Bool {
+    let locks = locks(of: replica)
+    if locks.endedWriters.contains(id.begin) || locks.holder(id)?.hasEnded == true { return true }
+    return try replica.machine.participant(id, lane.store)?.isDecided == true
   }
 
   /// Releases locks although a command that relies on them may not be applied yet.
@@ -306,7 +323,11 @@ package final class TransactionParticipant {
 
   /// Wakes the requests that wait for a transaction that is not among `writers`, which have intents in the shard.
   func wakeWaiters(in replica: Replica, unlessBehind writers: [TransactionID]) {
-    guard let locks = replica.locks, !locks.waiters.isEmpty else { return }
+    guard let locks = replica.locks else { return }
+    if !locks.endedWriters.isEmpty {
+      locks.endedWriters = Set(writers.lazy.map { $0.begin }.filter(locks.endedWriters.contains))
+    }
+    guard !locks.waiters.isEmpty else { return }
     locks.writers = Dictionary(writers.map { ($0.begin, $0) }) { first, _ in first }
     wake(
       locks.handles { if case .intent(let begin, _) = $0.cause { locks.writers[begin] == nil } else { false } },
@@ -397,10 +418,16 @@ package final class TransactionParticipant {
     switch request.action {
     case .lock(var lock):
       let locks = locks(of: replica)
+      let requested = lock.rows
       lock.rows = Array(lock.rows.prefix { $0.options.contains(.onlyReads) || locks.isHeld($0.key, by: id) })
       guard !lock.rows.isEmpty else { return .wrongShard }
       request.action = .lock(lock)
       let response = try replica.machine.read(request, store: lane.store)
+      if case .blocked(let other, let key) = response, !lock.mayWait, try !hasEnded(other, in: replica) {
+        locks.undo(requested, of: id)
+        grantSoon(replica)
+        return .conflict(Conflict(.locked, key: key, other: other))
+      }
       guard case .rows(let states, _) = response else { return response }
       for (row, state) in zip(lock.rows, states) where row.isSkipped(state) { locks.release([row.key], of: id) }
       grantSoon(replica)
@@ -444,9 +471,6 @@ package final class TransactionParticipant {
     if case .lock(let lock) = request.action {
       replica.locks?.undo(lock.rows, of: request.transaction)
       grantSoon(replica)
-      guard lock.mayWait else {
-        return router.finish(handle, Reply(.conflict(Conflict(.locked, key: key, other: other))))
-      }
     }
     switch request.action {
     case .lockTable, .changeFence: if replica.isLeader { drain(replica) }
