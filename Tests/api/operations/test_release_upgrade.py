@@ -1,12 +1,15 @@
 """The whole upgrade of an installation of release 1.2.0, whose two programs are in the directory FS_PREVIOUS_RELEASE."""
 
+import collections
 import concurrent.futures
 import contextlib
 import json
 import os
 import pathlib
 import random
+import shutil
 import struct
+import subprocess
 import tempfile
 import threading
 import time
@@ -17,9 +20,10 @@ from psycopg import errors
 
 import marks
 import postgres
-from client import A, CUTS, NODES, retrying
+from client import A, CUTS, NODES, Problem, retrying
+from cluster import FSCLUSTER
 from test_typed_storage import FIRST_IMPLICIT_OID
-from test_upgrade import OLD, Case, Transfers
+from test_upgrade import ACCOUNTS, OLD, Case, Transfers
 
 SCHEMA = """
     create table orders (id int primary key, tenant text not null, label text);
@@ -32,7 +36,19 @@ SCHEMA = """
     create table tenants (id int primary key) partition by list (id);
     create table tenant partition of tenants for values in (1); insert into tenants values (1);
     create publication everything for all tables"""
-CONTENTS = "select array(select id from orders order by id), orders from total"
+# Each tenant has a colocation group, with its wallet and the payments that it has made.
+TENANTS = range(3)
+GROUPS = """
+    set filestore.shard_by = 'partition';
+    create table wallets (tenant int primary key, balance int not null) partition by list (tenant);
+    create table payments (id int, payer int references wallets, payee int references wallets, primary key (payer, id)) partition by list (payer);
+    create index on payments (payee);""" + "".join(f"""
+    create table wallets_{tenant} partition of wallets for values in ({tenant}); insert into wallets values ({tenant}, 0);
+    create table payments_{tenant} partition of payments for values in ({tenant});""" for tenant in TENANTS)
+CONTENTS = """select array(select id from orders order by id), orders,
+    array(select id from payments order by id), array(select balance from wallets order by tenant) from total"""
+# The numbers of orders and payments, and the rows of the two other tables as {key: value}.
+Contents = collections.namedtuple("Contents", "orders payments accounts workers")
 EXTENSION = {"shop.control": "default_version = 1", "shop--1.sql": "create view note_count as select count(*) from notes"}
 # The features of cluster version 3: a transaction that uses one, and a condition that it makes true in the old tables.
 VERSION_3_FEATURES = {
@@ -113,28 +129,119 @@ class Orders:
         while not self._stopped.wait(0.05):
             end = time.monotonic() + 120
             while error := self._attempt():
-                assert time.monotonic() < end, f"order {self.count} never committed: {error}"
+                assert time.monotonic() < end, f"transaction {self.count} of {type(self).__name__} never committed: {error}"
                 time.sleep(0.05)
             self.count += 1
 
     def _attempt(self):
         """Returns the error, if a restart explains it."""
-        row = (self.count, *(("other", "B") if self.count % 2 else ("clerk", "a")))
         try:
             with postgres.connect(self.cluster, random.choice(NODES)) as session, session.transaction():
-                added = session.execute("insert into orders values (%s, %s, %s) on conflict do nothing", row).rowcount
-                session.execute("update total set orders = orders + %s", [added])
+                self._write(session)
         except psycopg.OperationalError as error:
             if not (error.sqlstate or "08").startswith(("08", "40", "57")):
                 raise
             return error
         return None
 
+    def _write(self, session):
+        """Has no effect if an earlier attempt has committed."""
+        row = (self.count, *(("other", "B") if self.count % 2 else ("clerk", "a")))
+        added = session.execute("insert into orders values (%s, %s, %s) on conflict do nothing", row).rowcount
+        session.execute("update total set orders = orders + %s", [added])
+
     def advance(self):
         wanted = self.count + 2
-        self.cluster.wait(lambda: self._result.done() or self.count >= wanted, "orders commit", 120)
+        self.cluster.wait(lambda: self._result.done() or self.count >= wanted, f"{type(self).__name__} commit", 120)
         if self._result.done():
             self._result.result()
+
+
+class Payments(Orders):
+    """Inserts consecutive payments. Each one moves its ID as an amount between the wallets of two tenants, and so commits in two groups."""
+
+    @staticmethod
+    def parties(payment):
+        """Returns the payer and the payee."""
+        return payment % len(TENANTS), (payment + 1) % len(TENANTS)
+
+    @classmethod
+    def balances(cls, count):
+        """Returns the balance of each tenant after the first `count` payments."""
+        balances = [0] * len(TENANTS)
+        for payment in range(count):
+            payer, payee = cls.parties(payment)
+            balances[payer] -= payment
+            balances[payee] += payment
+        return balances
+
+    def _write(self, session):
+        payer, payee = self.parties(self.count)
+        if session.execute("insert into payments values (%s, %s, %s) on conflict do nothing", (self.count, payer, payee)).rowcount:
+            for tenant, amount in ((payer, -self.count), (payee, self.count)):
+                session.execute("update wallets set balance = balance + %s where tenant = %s", (amount, tenant))
+
+
+class Leases:
+    """Attaches rows of a table with two shards to leases.
+
+    One lease lasts for the whole test, and gains a row in each step. Each step also grants two further leases, which must have
+    ended by the next step: one is revoked, and one expires. So the release that ends a lease is often not the one that has granted it.
+    """
+
+    SECOND_SHARD = 1000
+    REVOKED_KEYS, EXPIRING_KEY = (SECOND_SHARD - 1, SECOND_SHARD), 2 * SECOND_SHARD
+
+    def __init__(self, site):
+        self.table = site.create("workers", [self.SECOND_SHARD])
+        self.lasting_id, self.lasting_rows = self._grant(self.table, "24h"), {}
+        self._revoked_id = None
+
+    @staticmethod
+    def _grant(client, ttl):
+        return retrying(client.call, "POST", "/v1/leases", {"ttl": ttl}).json["id"]
+
+    @staticmethod
+    def _attach(client, lease_id, rows):
+        retrying(client.using({"fs-lease": lease_id}).write, rows)
+
+    @staticmethod
+    def revoke(client, lease_id):
+        retrying(client.call, "DELETE", f"/v1/leases/{lease_id}")
+
+    def end_short_leases(self, node):
+        """Checks that exactly the rows of the lasting lease remain."""
+        table = self.table.via(node)
+        if self._revoked_id:
+            found = retrying(table.lookup, *self.REVOKED_KEYS)
+            assert found == [0, 0], f"an active lease has lost rows: {found}"
+            self.revoke(table, self._revoked_id)
+            self._revoked_id = None
+        table.connections.cluster.wait(lambda: retrying(table.get, self.EXPIRING_KEY) is None, "the row of the expired lease is deleted", 120)
+        rows = dict(retrying(table.scan))
+        assert rows == self.lasting_rows, (rows, self.lasting_rows)
+
+    def step(self, node):
+        self.end_short_leases(node)
+        table = self.table.via(node)
+        assert retrying(table.call, "POST", f"/v1/leases/{self.lasting_id}/renew").json["state"] == "active"
+        number = len(self.lasting_rows)
+        row = {1 + number + number % 2 * self.SECOND_SHARD: number}
+        self._attach(table, self.lasting_id, row)
+        self.lasting_rows |= row
+        self._revoked_id = self._grant(table, "24h")
+        self._attach(table, self._revoked_id, dict.fromkeys(self.REVOKED_KEYS, 0))
+        table.connections.cluster.wait(lambda: self._attach_expiring_row(table), "a row is attached to a short lease", 120)
+
+    def _attach_expiring_row(self, table):
+        """Returns False if the lease has expired before the write."""
+        try:
+            self._attach(table, self._grant(table, "2s"), {self.EXPIRING_KEY: 0})
+        except Problem as problem:
+            if problem.code != "lease-not-found":
+                raise
+            return False
+        return True
 
 
 class Mirror:
@@ -156,11 +263,14 @@ class Mirror:
 
 
 class SlotConsumer:
-    """Reads a slot through `pgoutput`, and records the keys that were inserted into each table, in their order."""
+    """Reads a slot through `pgoutput`, and records the first column of the rows that were inserted into each of `tables`, in their order.
 
-    def __init__(self, cluster, name):
+    The rows of a partition such as `payments_1` count as those of `payments`.
+    """
+
+    def __init__(self, cluster, name, tables=("accounts", "orders")):
         self.cluster, self.name = cluster, name
-        self.inserted, self._tables = {"accounts": [], "orders": []}, {}
+        self.inserted, self._tables = {table: [] for table in tables}, {}
         self._execute(1, "select pg_create_logical_replication_slot(%s, 'pgoutput')")
 
     def _execute(self, node, statement, *parameters):
@@ -185,7 +295,7 @@ class SlotConsumer:
         messages = self.peek(node)
         for _, message in messages:
             if message.startswith(b"R"):
-                self._tables[message[1:5]] = message[5:].split(b"\0")[1].decode()
+                self._tables[message[1:5]] = message[5:].split(b"\0")[1].decode().partition("_")[0]
             elif message.startswith(b"I") and (table := self._tables[message[1:5]]) in self.inserted:
                 # The first column follows the table, the kind of tuple, the number of columns and its own format.
                 [length] = struct.unpack_from(">i", message, 9)
@@ -197,93 +307,172 @@ class SlotConsumer:
 @marks.full
 @unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "FS_PREVIOUS_RELEASE is not set")
 class WholeUpgradeFromPreviousRelease(Case):
-    def test_a_cluster_with_a_standby_a_backup_a_slot_and_a_bookmark_is_upgraded_under_load(self):
+    def test_a_cluster_with_a_standby_backups_slots_leases_and_groups_is_upgraded_under_load(self):
+        """Follows Docs/Operating/Upgrading.md: upgrades both clusters, rolls them back, upgrades them again and finalizes."""
         with self.previous_release():
             east, west = self.site(), self.site()
-            accounts = east.create("accounts", CUTS)
-            self.execute(east, 1, SCHEMA)
+            accounts, leases = east.create("accounts", CUTS), Leases(east)
+            for script in (SCHEMA, GROUPS):
+                self.execute(east, 1, script)
             token = self.command(east, "dc", "token").strip()
             self.command(west, "dc", "link", "--primary", f"127.0.0.1:{east.cluster.ports[0]}", "--token", token)
-        mirror, consumer, unread = Mirror(east.client), SlotConsumer(east.cluster, "read"), SlotConsumer(east.cluster, "unread")
+        groups = self.groups(east)
+        lock_holder = self.hold_lock(east)
+        mirror = Mirror(east.client)
+        consumer, unread = (SlotConsumer(east.cluster, name, ("accounts", "orders", "payments")) for name in ("read", "unread"))
         extensions = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         for name, text in EXTENSION.items():
             (extensions / name).write_text(text)
         settings = {3: OLD, 4: {"FILESTORED_EXTENSION_DIRECTORY": str(extensions)}}
-        old_backup, chain = (f"{east.cluster.directory}/{name}" for name in ("old-backup", "chain"))
+        old_backup, chain, unfinalized_chain = (f"{east.cluster.directory}/{name}" for name in ("old-backup", "chain", "unfinalized-chain"))
 
-        with Transfers(accounts) as transfers, Orders(east.cluster).running() as orders:
+        with Transfers(accounts) as transfers, Orders(east.cluster).running() as orders, Payments(east.cluster).running() as payments:
             def work(node=1):
                 """Waits for new writes, and until the bookmark, the slot and the standby have them."""
-                transfers.advance()
-                orders.advance()
+                leases.step(node)
+                for load in (transfers, orders, payments):
+                    load.advance()
                 mirror.catch_up(node)
                 consumer.catch_up(node)
                 self.wait_for_standby(west, orders.count)
+
+            def acknowledged():
+                # The balances of the transfers may be changing, so only their receipts are copied.
+                return Contents(orders.count, payments.count, dict(transfers.receipts), dict(leases.lasting_rows))
 
             def restart_all(newest_version):
                 for node in NODES:
                     for site in (west, east):
                         self.restart(site, settings[newest_version], node)
+                    for site in (west, east):
+                        self.wait_for_status(site)
                     work(node)
                 for site in (west, east):
-                    self.assertEqual([node["newest_supported_version"] for node in self.status(site)["nodes"]], [newest_version] * 3)
+                    status = self.status(site)
+                    self.assertEqual([node["newest_supported_version"] for node in status["nodes"]], [newest_version] * 3)
+                    self.assertEqual(status["cluster_version"], 3)
+                self.command(west, "dc", "verify")
                 self.command(east, "backup", "create", chain, "--incremental")
 
             work()
             old_messages = unread.peek(1)
             with self.previous_release():
-                counts_at_backup = (orders.count, len(transfers.receipts))
+                before_old_backup = acknowledged()
                 for place in (old_backup, chain):
                     self.command(east, "backup", "create", place, "--incremental")
             restart_all(newest_version=4)
-            self.assertEqual(self.status(east)["cluster_version"], 3)
             with self.previous_release():
                 restart_all(newest_version=3)
+            before_second_upgrade = acknowledged()
             restart_all(newest_version=4)
+            shutil.copytree(chain, unfinalized_chain)
+            self.assertIn("The standby is at cluster version 3", self.fscluster(2, "upgrade", "finalize", "--yes", site=east, release=OLD))
             for site in (west, east):
                 self.assertIn("cluster version 4", self.command(site, "upgrade", "finalize", "--yes"))
                 work()
 
+        leases.end_short_leases(3)
+        self.assert_lock_is_held_until_released(east, lock_holder)
+        final = Contents(orders.count, payments.count, transfers.rows, leases.lasting_rows)
+        self.assertEqual(self.contents(east), final)
+        self.assertEqual(self.groups(east), groups)
         mirror.catch_up(2)
         self.assertEqual({key: row["v"] for key, row in mirror.tables["accounts"].items()}, transfers.rows)
         self.assertEqual(sorted(mirror.tables["orders"]), list(range(orders.count)))
-        self.assertEqual(self.contents(east), (orders.count, transfers.rows))
         self.assertEqual(unread.peek(3)[:len(old_messages)], old_messages, "the messages of release 1.2 keep their LSNs")
+        inserted = {"accounts": list(transfers.rows), "orders": list(range(orders.count)), "payments": list(range(payments.count))}
         for slot in (consumer, unread):
             slot.catch_up(2)
-            self.assertEqual(slot.inserted, {"accounts": list(transfers.rows), "orders": list(range(orders.count))})
+            self.assertEqual(slot.inserted, inserted)
+        self.command(east, "check")
 
         self.use_features(east, orders.count)
-        west.cluster.wait(lambda: self.contents(west) == (orders.count, transfers.rows), "the standby has all rows", 120)
+        west.cluster.wait(lambda: self.contents(west) == final, "the standby has all rows", 120)
         self.command(west, "dc", "verify")
         east.cluster.wait_equal(1)
+        self.command(east, "check")
         self.command(east, "backup", "create", chain, "--incremental")
-        for site in (west, east):
-            site.cluster.kill_all()
+        east.cluster.kill_all()
+        self.command(west, "dc", "promote", "--yes")
+        self.assertEqual(self.examine(west, leases), final)
 
-        self.assertEqual(self.restored(chain), (orders.count, transfers.rows))
-        count, rows = self.restored(old_backup)
-        self.assertGreaterEqual(count, counts_at_backup[0])
-        self.assertEqual(sum(rows.pop(key) for key in transfers.balances), sum(transfers.balances.values()))
-        self.assertGreaterEqual(len(rows), counts_at_backup[1])
-        self.assertEqual(list(rows.items()), list(transfers.receipts.items())[:len(rows)])
+        self.assertEqual(self.examine(self.restored(chain), leases), final)
+        self.assert_consistent_backup(self.examine(self.restored(old_backup), leases), before_old_backup, final)
+        # After finalizing, this is the only way back.
+        with self.previous_release():
+            self.assert_consistent_backup(self.contents(self.restored(unfinalized_chain)), before_second_upgrade, final)
 
     def command(self, site, *arguments):
         return self.fscluster(0, *arguments, site=site, release=OLD)
 
+    def wait_for_status(self, site):
+        def is_healthy():
+            return subprocess.run([FSCLUSTER, "status", "--directory", site.cluster.path], capture_output=True, timeout=120).returncode == 0
+
+        site.cluster.wait(is_healthy, "`fscluster status` reports no problem", 120, pause=0.5)
+
     def wait_for_standby(self, standby, count):
         standby.cluster.wait(lambda: standby.client.on("orders").row("GET", count - 1), f"the standby has {count} orders", 120)
 
+    def hold_lock(self, site):
+        """Returns a process of the previous release that holds a lock, and renews its lease, until its input is closed."""
+        command = [f"{os.environ['FS_PREVIOUS_RELEASE']}/fscluster", "lock", "report", "--ttl", "120s", "--directory", site.cluster.path]
+        holder = subprocess.Popen([*command, "--", "sh", "-c", "echo held; cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.enterContext(holder)
+        self.addCleanup(holder.kill)
+        self.assertEqual(holder.stdout.readline(), "held\n")
+        return holder
+
+    def assert_lock_is_held_until_released(self, site, holder):
+        def try_lock():
+            command = [FSCLUSTER, "lock", "report", "--wait", "0", "--directory", site.cluster.path, "--", "true"]
+            return subprocess.run(command, capture_output=True, timeout=120).returncode
+
+        self.assertEqual(try_lock(), 5, "the lock is taken")
+        holder.stdin.close()
+        self.assertEqual(holder.wait(120), 0)
+        self.assertEqual(try_lock(), 0)
+
+    def groups(self, site):
+        """Returns the name of each tenant's group. Its two tables must be in one shard, and no other tenant's."""
+        shards = [site.shards(f"filestore.public.wallets_{tenant}") + site.shards(f"filestore.public.payments_{tenant}") for tenant in TENANTS]
+        self.assertEqual([len({shard["id"] for shard in pair}) for pair in shards], [1] * len(TENANTS))
+        self.assertEqual(len({pair[0]["id"] for pair in shards}), len(TENANTS))
+        return [pair[0]["colocation"] for pair in shards]
+
     def contents(self, site):
-        """Returns the number of orders, which must have no gap, and the rows of the accounts."""
-        [(ids, count)] = self.execute(site, 1, CONTENTS)
-        self.assertEqual(ids, list(range(count)))
-        return count, dict(retrying(site.client.on("accounts").scan))
+        """Orders and payments must have no gap, and must agree with their sums."""
+        [(orders, order_count, payments, balances)] = self.execute(site, 1, CONTENTS)
+        self.assertEqual(orders, list(range(order_count)))
+        self.assertEqual(payments, list(range(len(payments))))
+        self.assertEqual(balances, Payments.balances(len(payments)))
+        accounts, workers = (dict(retrying(site.client.on(table).scan)) for table in ("accounts", "workers"))
+        return Contents(order_count, len(payments), accounts, workers)
 
     def restored(self, backups):
         site = self.site()
         self.command(site, "restore", backups)
-        return self.contents(site)
+        return site
+
+    def examine(self, site, leases):
+        """Returns the contents of a promoted or restored cluster, and stops it. Its lasting lease must still own all of its rows."""
+        contents = self.contents(site)
+        self.groups(site)
+        self.command(site, "check")
+        leases.revoke(site.client, leases.lasting_id)
+        self.assertEqual(dict(retrying(site.client.on("workers").scan)).keys() & leases.lasting_rows.keys(), set())
+        site.cluster.kill_all()
+        return contents
+
+    def assert_consistent_backup(self, found, before, final):
+        """`before` had been acknowledged when a backup under load began, and `final` at the end of the load."""
+        self.assertGreaterEqual(found.orders, before.orders)
+        self.assertGreaterEqual(found.payments, before.payments)
+        self.assertLessEqual(before.workers.items(), found.workers.items())
+        self.assertEqual(sum(found.accounts[key] for key in ACCOUNTS), sum(ACCOUNTS.values()))
+        receipts, all_receipts = ([row for row in contents.accounts.items() if row[0] not in ACCOUNTS] for contents in (found, final))
+        self.assertGreaterEqual(len(receipts), len(before.accounts))
+        self.assertEqual(receipts, all_receipts[:len(receipts)])
 
     def use_features(self, site, count):
         """Uses orders 0 and 1, which release 1.2.0 has written."""
