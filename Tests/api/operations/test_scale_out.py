@@ -15,6 +15,8 @@ import postgres
 from cluster import FSCLUSTER, Cluster
 
 GUIDE = pathlib.Path(__file__).resolve().parents[3] / "Docs/Operating/Scale-out.md"
+# The tutorial leaves tables with the names of the guide's in the default database.
+TUTORIAL_TABLES = "create table customers (id serial primary key); create table orders (customer int references customers)"
 # The tables for the two other conversions. They are created in one shard.
 OTHER_TABLES = """
     create table events (tenant int, day int, primary key (tenant, day)) partition by list (tenant);
@@ -44,21 +46,25 @@ class ScaleOut(unittest.TestCase):
         self.cluster.wait_ready()
         self.environment = {**postgres.environment(self.cluster), "FS_DIRECTORY": self.cluster.path,
                             "PATH": os.pathsep.join([os.path.dirname(FSCLUSTER), *os.get_exec_path()])}
-        for node in ("n4", "n5", "n6"):
+        for node in ("n5", "n6", "n7"):
             self.addCleanup(subprocess.run, [FSCLUSTER, "stop", node, "--force"], env=self.environment, capture_output=True, check=False)
-        self.sql = self.enterContext(postgres.connect(self.cluster))
+        with postgres.connect(self.cluster) as connection:
+            connection.execute(TUTORIAL_TABLES)
         self.followed = []
 
     def follow(self, heading):
-        """Runs a section's blocks, each in a session of its own, and returns their outputs. The test has already started the cluster."""
+        """Runs a section's commands, each block in a shell of its own, and returns their outputs. A block of text must occur in the output before it."""
         self.followed += blocks(heading)
-        commands = {"sh": ["bash", "-e"], "sql": ["psql", "--no-psqlrc", "--set=ON_ERROR_STOP=1"]}
         outputs = []
         for language, text in blocks(heading):
-            if "Cluster/quickstart" not in text:
-                done = subprocess.run(commands[language], input=text, env=self.environment, capture_output=True, text=True, timeout=600)
-                self.assertEqual(done.returncode, 0, f"{text}{done.stdout}{done.stderr}")
-                outputs.append(done.stdout)
+            if language == "text":
+                self.assertIn(text, outputs[-1])
+                continue
+            done = subprocess.run(["bash", "-ec", text], env=self.environment, capture_output=True, text=True, timeout=600)
+            self.assertEqual(done.returncode, 0, f"{text}{done.stdout}{done.stderr}")
+            # psql reports the errors of a script without failing.
+            self.assertNotIn("ERROR", done.stderr, text)
+            outputs.append(done.stdout)
         return outputs
 
     @contextlib.contextmanager
@@ -78,7 +84,7 @@ class ScaleOut(unittest.TestCase):
                 self.orders += 1
                 has_begun.set()
 
-        with postgres.connect(self.cluster, 2) as connection, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with postgres.connect(self.cluster, 2, dbname="shop") as connection, concurrent.futures.ThreadPoolExecutor(1) as pool:
             connection.prepare_threshold = 0
             worker = pool.submit(take_orders, connection)
             try:
@@ -94,24 +100,25 @@ class ScaleOut(unittest.TestCase):
     def test_the_guide_works_as_written(self):
         self.orders = 0
         self.follow("1. Start with one shard")
+        self.sql = self.enterContext(postgres.connect(self.cluster, dbname="shop"))
         self.sql.execute(OTHER_TABLES)
         self.assertIn("The copy needs about", self.follow("2. Check the plan")[0])
         with self.application():
             self.follow("3. Convert the live database")
         self.follow("If the tables are already partitioned")
         self.follow("If each tenant has a schema")
-        self.assertEqual([self.group(table) for table in ("events_1", "events_2_all")], ["filestore (list 1)", "filestore (list 2)"])
+        self.assertEqual([self.group(table) for table in ("events_1", "events_2_all")], ["shop (list 1)", "shop (list 2)"])
         self.assertIn("(schema tenant_a", self.group("notes"))
 
         groups, plans, _ = self.follow("4. Check the groups")
-        self.assertRegex(groups, r"filestore \(hash 3 of 12\) +\| customers\w+, orders\w+\n")
+        self.assertRegex(groups, r"shop \(hash 3 of 12\) +\| customers\w+, orders\w+\n")
         self.assertEqual(["Crosses Groups: yes" in plan for plan in plans.split("QUERY PLAN")[1:]], [False, True], plans)
 
         with self.application():
             self.follow("5. Add nodes")
             shards = self.cluster.call("GET", "/v1/shards").json["shards"]
             leaders = {shard["id"]: shard["leader"] for shard in shards if "(hash " in shard.get("colocation", "")}
-            self.assertEqual(sorted(leaders.values()), sorted(2 * [f"n{node}" for node in range(1, 7)]))
+            self.assertEqual(sorted(leaders.values()), sorted(2 * [f"n{node}" for node in (1, 2, 3, 5, 6, 7)]))
             self.sql.execute("select count(*) from orders")
             self.cluster.wait(lambda: "count" in self.follow("6. Find the statements that cross groups")[0], "the query is listed", pause=1)
             self.follow("7. Grow later")
