@@ -5,6 +5,7 @@ import json
 import math
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import tempfile
@@ -16,7 +17,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.dont_write_bytecode = True
 sys.path += [str(ROOT / "Tests/Benchmarks"), str(ROOT / "Tests/api/lib")]
 
-from commands import capacity  # noqa: E402
+from commands import capacity, postgres  # noqa: E402
 from commands import etcd as script  # noqa: E402
 from harness import etcd, h2load, keys, machine, metrics, rounds, runs, slow_cores  # noqa: E402
 from harness.failures import Failed, Missing  # noqa: E402
@@ -77,6 +78,15 @@ class Capacity(unittest.TestCase):
         capacity.update_documents({"tpcb": dict.fromkeys(capacity.LAYOUTS, (77.7, 1234))}, self.directory)
         self.assertIn("77.7, 77.7]\n```", (self.directory / "README.md").read_text(encoding="utf-8"))
         self.assertIn("| `groups-3x4` | 3 × 4 | 77.7 | 1,234 µs |\n\n", (self.directory / "Docs/Performance.md").read_text(encoding="utf-8"))
+
+
+class Chart(unittest.TestCase):
+    def test_the_readme_has_the_chart_that_the_comparison_with_postgres_prints(self):
+        readme = (ROOT / "README.md").read_text(encoding="utf-8")
+        labels, ratios = (json.loads(re.search(rf"^  {name} (.*)", readme, re.M)[1]) for name in ("x-axis", "bar"))
+        ratio_of = dict(zip(labels, ratios))
+        self.assertIn(postgres.chart({name: {"ratio": ratio_of[label]} for name, label in postgres.BARS.items()}), readme)
+        self.assertLessEqual(postgres.BARS.keys(), {*postgres.RATES, *postgres.Comparison.OTHERS})
 
 
 class H2load(unittest.TestCase):

@@ -339,23 +339,22 @@ class Workloads:
         return latencies
 
 
-# A rate that is measured on both systems. `target` is the least ratio to PostgreSQL, `tables` is what `Workloads.load` must create,
-# and `label` names its bar in the README's chart.
-Rate = collections.namedtuple("Rate", ["target", "tables", "measure", "label", "unit"], defaults=[None, "transactions/s"])
+# A rate that is measured on both systems. `target` is the least ratio to PostgreSQL, and `tables` is what `Workloads.load` must create.
+Rate = collections.namedtuple("Rate", ["target", "tables", "measure", "unit"], defaults=["transactions/s"])
 RATES = {
-    "sql/point-select": Rate(2, "pgbench", lambda system: system.pgbench(SELECT), "Select"),
-    "sql/point-unprepared": Rate(2, "pgbench", lambda system: system.pgbench(SELECT, protocol="simple"), "Unprepared"),
-    "sql/connections-1000": Rate(2, "pgbench", Workloads.many_clients, "1000 clients"),
-    "sql/any-node": Rate(1, "pgbench", lambda system: system.spread(SELECT), "Any node"),
-    "sql/index-lookup": Rate(1.7, "lookups", Workloads.index_lookup, "Index"),
-    "sql/insert-serial": Rate(2, "events", lambda system: system.pgbench(scripts=[(SERIAL_INSERT, 1)]), "Insert"),
-    "sql/tpcb": Rate(2, "pgbench", lambda system: system.pgbench(TPCB), "TPC-B"),
-    "sql/tpcb-any-node": Rate(1, "pgbench", lambda system: system.spread(TPCB), "TPC-B any"),
+    "sql/point-select": Rate(2, "pgbench", lambda system: system.pgbench(SELECT)),
+    "sql/point-unprepared": Rate(2, "pgbench", lambda system: system.pgbench(SELECT, protocol="simple")),
+    "sql/connections-1000": Rate(2, "pgbench", Workloads.many_clients),
+    "sql/any-node": Rate(1, "pgbench", lambda system: system.spread(SELECT)),
+    "sql/index-lookup": Rate(1.7, "lookups", Workloads.index_lookup),
+    "sql/insert-serial": Rate(2, "events", lambda system: system.pgbench(scripts=[(SERIAL_INSERT, 1)])),
+    "sql/tpcb": Rate(2, "pgbench", lambda system: system.pgbench(TPCB)),
+    "sql/tpcb-any-node": Rate(1, "pgbench", lambda system: system.spread(TPCB)),
     "sql/tpcb-function": Rate(1.5, "pgbench", Workloads.tpcb_function),
     "sql/insert-audited": Rate(1.5, "audited", Workloads.audited_insert),
     "sql/integer-loop": Rate(1, None, lambda system: system.loop("bigint"), unit="iterations/s"),
     "sql/numeric-loop": Rate(1, None, lambda system: system.loop("numeric"), unit="iterations/s"),
-    "sql/sysbench-rw": Rate(2, "sysbench", Workloads.read_write, "sysbench"),
+    "sql/sysbench-rw": Rate(2, "sysbench", Workloads.read_write),
     "sql/copy": Rate(1, None, Workloads.copy, unit="rows/s"),
     "sql/create-index": Rate(1, "unindexed", Workloads.create_index, unit="rows/s"),
     "sql/aggregate": Rate(3, "pgbench", Workloads.aggregate),
@@ -366,6 +365,13 @@ RATES = {
 }
 # These leave many tables or shards behind, so they follow all other measurements.
 LAST = ["sql/partition-select", "sql/partition-range", "sql/tpcc-partitioned", "sql/create-tables", "sql/dump-schema"]
+# The measurements in the README's chart, and the labels of their bars. They include those in which PostgreSQL is faster.
+BARS = {
+    "sql/point-select": "Select by key", "sql/connections-1000": "1000 clients", "sql/insert-serial": "Insert", "sql/copy": "COPY",
+    "sql/sysbench-rw": "sysbench", "sql/tpcb": "TPC-B", "sql/tpcb-any-node": "TPC-B, any node", "sql/tpcc": "TPC-C",
+    "sql/tpcc-partitioned": "TPC-C, 12 shards", "sql/tpch": "TPC-H", "sql/partition-range": "Partition range",
+    "sql/create-tables": "Create tables", "sql/create-index": "Build index", "sql/dump-schema": "Dump schema",
+}
 
 
 def p99_milliseconds(microseconds):
@@ -373,12 +379,13 @@ def p99_milliseconds(microseconds):
 
 
 def chart(results):
-    """Returns the README's chart for the results, by name, that have a bar there."""
-    bars = {rate.label: round(results[name]["ratio"], 2) for name, rate in RATES.items() if rate.label and name in results}
+    """Returns the README's chart for the results, by name, that have a bar there. The best result is first, and a line marks PostgreSQL."""
+    names = sorted((name for name in BARS if name in results), key=lambda name: -results[name]["ratio"])
+    bars = {BARS[name]: round(results[name]["ratio"], 2) for name in names}
     return "\n".join([
         "```mermaid", "xychart-beta horizontal", """  title "FileStore throughput as a multiple of PostgreSQL 15's (no TLS)\"""",
         f"  x-axis {json.dumps(list(bars))}", f'  y-axis "FileStore / PostgreSQL" 0 --> {math.ceil(max(bars.values(), default=1))}',
-        f"  bar {list(bars.values())}", "```"])
+        f"  bar {list(bars.values())}", f"  line {[1] * len(bars)}", "```"])
 
 
 def add_arguments(parser):
