@@ -1142,6 +1142,32 @@ paths:
         <<: *errors
         "200": {description: "The text of that node's /metrics.", content: {text/plain: {schema: {type: string}}}}
 
+  /v1/nodes/{node}/watches:
+    parameters: [{name: node, in: path, required: true, schema: *node, example: n1}, *timeout, *route]
+    get:
+      operationId: listNodeWatches
+      summary: List the open watches and change feeds of any node; needs no quorum
+      responses:
+        <<: *errors
+        "200":
+          description: Those that differ only in their keys form a group. The largest group comes first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [watches, omitted]
+                properties:
+                  omitted: {<<: *count, description: The watches and feeds whose groups are not listed.}
+                  watches:
+                    type: array
+                    maxItems: 1000
+                    items:
+                      type: object
+                      required: [kind, user, address, database, schema, table, bookmark, count, blocked, age_ms]
+                      properties: {kind: {type: string, enum: [watch, feed]}, user: *text, address: *text, database: *textOrNull,
+                                   schema: *textOrNull, table: *textOrNull, bookmark: *textOrNull, count: *count, blocked: *count, age_ms: *count}
+        "404": *problem
+
   /v1/events:
     parameters: *common
     get:

@@ -39,6 +39,8 @@ package struct DiagnosticRequest: Equatable, Sendable {
     package static let surveyRewrites = Kind(31)
     /// The sampled values of partition keys, as `TenantSample.rows` describes. They are row data.
     package static let tenants = Kind(34)
+    /// The open watches and change feeds, as `WatchCensus` describes.
+    package static let watches = Kind(47)
   }
 
   /// With a node, the reply is that node's, or `not-ready` if it cannot be reached. With nil, all nodes are asked, and the

@@ -22,6 +22,7 @@ import FSPrimitives
 /// - Rehearsal/: the command `backup rehearse`, and its scratch node.
 /// - Rewrites/: the commands that start an online rewrite.
 /// - Locks/: the commands `lock`, `locks` and `leases`.
+/// - Watches/: the command `watches`.
 /// - Settings/: the commands for the cluster settings.
 /// - Datacenters/ and Upgrades/: the commands for a standby, a witness and a rolling upgrade.
 ///
@@ -47,7 +48,7 @@ struct Fscluster: ParsableCommand {
       TablesCommand.self, GetCommand.self, PutCommand.self, InsertCommand.self, IncrementCommand.self,
       DeleteCommand.self, DeleteRangeCommand.self, ScanCommand.self, SQLCommand.self,
       Import.self, Migrate.self,
-      Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self, LockCommand.self,
+      Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self, WatchesCommand.self, LockCommand.self,
       LocksCommand.self, LeasesCommand.self, LockGuard.self,
       Users.self, Roles.self, Grant.self, Revoke.self, AuditCommand.self, Compliance.self,
       Bookmarks.self, Bookmarks.Deprecated.self,

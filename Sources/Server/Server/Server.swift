@@ -53,7 +53,7 @@
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 // - Changes/: the routes and the output of change feeds.
 // - ClientLeases/: the routes of the leases of clients.
-// - Watches/: connects the watches of keys to their clients and to the other lanes. `WatchHub`, in Node, serves them.
+// - Watches/: connects the watches of keys to their clients and to the other lanes, and lists them. `WatchHub`, in Node, serves them.
 // - Console/: serves the files of the web console.
 // - Failover/: the requests of automatic failover.
 // - Backups/: the route and the metrics for the results of backups.

@@ -311,6 +311,32 @@ class KeyWatches(TransactionCase):
             lines = map(json.loads, subprocess.run(command + options, capture_output=True, check=True, timeout=60).stdout.splitlines())
             self.assertEqual([line["key"] for line in lines if "op" in line], keys)
 
+    def test_fscluster_lists_the_open_watches_and_feeds_without_their_keys(self):
+        def run(*options):
+            command = [FSCLUSTER, "watches", *options, "--directory", self.cluster.path]
+            return subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout
+
+        def listed():
+            groups = [one for one in json.loads(run("--json"))["watches"] if one.get("table") == self.name]
+            return [(one["node"], one["kind"], one["user"], one["count"], one["blocked"]) for one in groups]
+
+        self.database.create(self.name)
+        self.admin.execute(f"create role onlooker login in role fs_changes; grant select on {self.name} to onlooker")
+        onlooker = self.client.via(2).using({"authorization": f"Bearer {self.cluster.make_token('onlooker')}"})
+        watches = [self.watch(onlooker, key=key) for key in (987654321, 987654322)]
+        feed = Feed(onlooker.via(3), query(self.name))
+        self.addCleanup(feed.close)
+        self.assertEqual(feed.response.status, 200)
+        self.assertEqual(listed(), [("n2", "watch", "onlooker", 2, 0), ("n3", "feed", "onlooker", 1, 0)])
+        self.assertRegex(run(), rf"\nn2 +watch +onlooker +127\.0\.0\.1 +{self.name} +2 +0 ")
+        self.assertNotIn(b"98765432", self.client.call("GET", "/v1/nodes/n2/watches").body)
+        self.fails("forbidden", onlooker.call, "GET", "/v1/nodes/n2/watches")
+        self.fails("node-not-found", self.client.call, "GET", "/v1/nodes/n9/watches")
+        for stream in (*watches, feed):
+            stream.response.close()
+            stream.close()
+        self.database.wait(lambda: not listed(), "the closed streams are no longer listed")
+
     @marks.full
     def test_fscluster_leaves_a_node_that_is_frozen(self):
         table = self.database.create(self.name)

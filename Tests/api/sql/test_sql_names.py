@@ -177,7 +177,7 @@ class Sweep(Case):
         "grant select --table orders --to public", "revoke select --table orders --from public", "audit", "compliance", "dc status", "snapshots",
         "transactions", "transactions --json", "leader", "shards", "shards --json", "jobs --ended", "jobs --ended --json", "members",
         "remove n3 --plan", "recover --plan", "doctor", "doctor --json", "top --once", "top --once --json", "upgrade status",
-        "backup contents saved", "replicas", "settings", "lock sweep -- true", "locks", "leases", "check", "debug-bundle --output bundle.tar.gz"]
+        "backup contents saved", "replicas", "settings", "lock sweep -- true", "locks", "leases", "watches", "check", "debug-bundle --output bundle.tar.gz"]
 
     def test_no_command_or_endpoint_shows_a_stored_name(self):
         holder, waiter = self.connect(), self.connect(3)

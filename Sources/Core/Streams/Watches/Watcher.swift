@@ -65,7 +65,7 @@ package final class Watcher {
   /// The last checkpoint that the client has been sent, or has named.
   private(set) var checkpoint: Timestamp?
   /// Since when it has been blocked without sending anything.
-  var blockedSince: Instant?
+  package internal(set) var blockedSince: Instant?
   private var delivery: (batch: WatchBatch, rows: Range<Int>)?
 
   /// The cost of a delivery apart from its events, in bytes.

@@ -86,7 +86,8 @@ extension Operation {
     case .listShards(let table): return .shards(of: table)
     case .clusterStatus, .nodesStatus: return .roles([.monitor, .backup])
     case .listJobs, .link(.status), .upgrade(.status), .settings(change: nil): return .monitoring
-    case .diagnostics(let request): return request.kind == .metrics ? .monitoring : .superuser
+    case .diagnostics(let request):
+      return request.kind == .metrics || request.kind == .watches ? .monitoring : .superuser
     case .listSnapshots: return .roles([.monitor, .backup])
     case .pinSnapshot, .renewSnapshot, .subscription(.recordBackup): return .backup
     case .releaseSnapshot: return .roles([.backup, .administration])

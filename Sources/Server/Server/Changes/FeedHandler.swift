@@ -11,6 +11,8 @@ struct FeedStream {
   static let stallTime = Nanoseconds.seconds(60)
 
   let claimant: Claimant
+  let label: WatchLabel
+  let openedAt: Instant
   /// The call for the next page, or nil while one is in progress.
   var next: FeedCall?
   var scope: TableScope?
@@ -66,7 +68,9 @@ final class FeedHandler {
       return replies.respond(problem, to: handle, session)
     }
     if let problem = submitter.overload(.scan, connection) { return replies.respond(problem, to: handle, session) }
-    connection.feeds[handle.rawValue] = FeedStream(claimant: claimant, next: .open(options), scope: scope)
+    connection.feeds[handle.rawValue] = FeedStream(
+      claimant: claimant, label: WatchLabel(.feed, options, in: scope), openedAt: now, next: .open(options),
+      scope: scope)
     fetch(handle, connection, within: .milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault))
   }
 

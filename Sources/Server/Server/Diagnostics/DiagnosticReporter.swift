@@ -59,6 +59,11 @@ final class DiagnosticReporter {
           json.add("rows", [row.finish()])
           finish(Reply(outcome: .result, body: json.finish()))
         }
+      case .watches:
+        try lanes.gather({ WatchCensus(of: $0.clients.connections, at: $0.clients.clock.now) }) {
+          (all: [WatchCensus]) in
+          finish(Reply(outcome: .result, body: WatchCensus(merging: all).json))
+        }
       case .events:
         var json = JSONObjectWriter()
         json.add("rows", lanes.group.eventLog.rows)

@@ -12,11 +12,11 @@ enum DiagnosticRoutes {
     } catch { return .rejected(error) }
   }
 
-  /// `GET /v1/nodes/{node}/metrics`
-  static func metrics(_ head: RequestHead, _ target: Target) -> Route {
+  /// `GET /v1/nodes/{node}/metrics` and `GET /v1/nodes/{node}/watches`
+  static func report(_ kind: DiagnosticRequest.Kind, _ head: RequestHead, _ target: Target) -> Route {
     guard let node = NodeID(name: target[2].text) else {
       return .rejected(Problem(.invalidArgument, "`\(target[2].text)` is not a valid node name. Use n1, n2, …"))
     }
-    return Router.bodiless(head, target, .diagnostics(DiagnosticRequest(.metrics, of: node)))
+    return Router.bodiless(head, target, .diagnostics(DiagnosticRequest(kind, of: node)))
   }
 }

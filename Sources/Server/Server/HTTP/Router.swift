@@ -231,7 +231,10 @@ package enum Router {
     if target[1].equals("shards"), target.count == 4, let route = JobRoutes.shard(head, target) { return route }
     if target[1].equals("nodes"), target.count == 4, target[3].equals("drain") { return JobRoutes.drain(head, target) }
     if target[1].equals("nodes"), target.count == 4, target[3].equals("metrics") {
-      return DiagnosticRoutes.metrics(head, target)
+      return DiagnosticRoutes.report(.metrics, head, target)
+    }
+    if target[1].equals("nodes"), target.count == 4, target[3].equals("watches") {
+      return DiagnosticRoutes.report(.watches, head, target)
     }
     if target[1].equals("jobs"), target.count == 3 { return JobRoutes.job(head, target) }
     if target[1].equals("nodes"), target.count == 3 { return MemberRoutes.node(head, target) }

@@ -47,7 +47,8 @@ final class KeyWatchHandler {
       return streams.replies.respond(problem, to: handle, session)
     }
     let watcher = Watcher(request)
-    let stream = WatchStream(watcher, of: hub, handle, connection, session, streams)
+    let label = WatchLabel(.watch, options, in: scope)
+    let stream = WatchStream(watcher, label: label, of: hub, handle, connection, session, streams)
     watcher.output = stream
     connection.watches[handle.rawValue] = stream
     let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)

@@ -17,6 +17,8 @@ struct WatchStreams {
 final class WatchStream: WatchOutput {
   /// If set, events are sent as gRPC messages.
   var call: Call?
+  let label: WatchLabel
+  let openedAt: Instant
   private let watcher: Watcher
   private unowned let hub: WatchHub
   private let handle: StreamHandle
@@ -29,9 +31,11 @@ final class WatchStream: WatchOutput {
   private var endedAt: Instant?
 
   init(
-    _ watcher: Watcher, of hub: WatchHub, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession,
-    _ shared: WatchStreams
+    _ watcher: Watcher, label: WatchLabel, of hub: WatchHub, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession, _ shared: WatchStreams
   ) {
+    self.label = label
+    openedAt = shared.clock.now
     self.watcher = watcher
     self.hub = hub
     self.handle = handle
@@ -39,6 +43,10 @@ final class WatchStream: WatchOutput {
     self.session = session
     self.shared = shared
   }
+
+  var isRunning: Bool { hasBegun && endedAt == nil }
+  /// Whether events are waiting for the client to read.
+  var isBlocked: Bool { watcher.blockedSince != nil }
 
   // MARK: - Events of the connection
 
