@@ -241,7 +241,7 @@ import Testing
 
   @Test func unknownPathsAndMethodsAreRejected() {
     for path in [
-      "/", "/v1", "/v1/", "/v1/nothing", "/v2/tables", "*", "/v1/tables/t/columns", "/v1/tables/t/rows/a/b/c/d",
+      "/v1", "/v1/", "/v1/nothing", "/v2/tables", "*", "/v1/tables/t/columns", "/v1/tables/t/rows/a/b/c/d",
     ] {
       #expect(errorCode(.get, path) == .notFound, "\(path)")
     }
@@ -273,6 +273,7 @@ import Testing
     #expect(route(.get, "/healthz") == .probe(.alive))
     #expect(route(.head, "/readyz") == .probe(.ready))
     #expect(route(.get, "/metrics?format=text") == .probe(.metrics))
+    #expect(route(.get, "/") == .probe(.root))
   }
 
   @Test func administrationTakesSmallObjectsOfStrings() {

@@ -450,7 +450,7 @@ class BadInput(Case):
         self.expect(400, "invalid-argument", "POST", "/v1/revocations", {"kind": "user", "serial": "1"})
 
     def test_paths_methods_and_content_types(self):
-        for path in ("/", "/v1", "/v1/nothing", "/v2/tables", "/v1/tables/t/rows/a/b", "/../etc/passwd", "/v1/tables/t/columns"):
+        for path in ("/v1", "/v1/nothing", "/v2/tables", "/v1/tables/t/rows/a/b", "/../etc/passwd", "/v1/tables/t/columns"):
             self.expect(404, "not-found", "GET", path)
         rejected = self.expect(405, "method-not-allowed", "POST", "/v1/tables/t/rows/a", {})
         self.assertEqual(rejected.headers["allow"], "GET, HEAD, PUT, PATCH, DELETE")

@@ -361,7 +361,14 @@ class ConsoleFiles(Case):
             policy = dict(directive.split(" ", 1) for directive in response.headers["content-security-policy"].split("; "))
             self.assertEqual([policy[name] for name in ("default-src", "frame-ancestors", "script-src")], ["'none'", "'none'", "'self'"])
 
+    def test_the_root_leads_to_the_console_without_credentials(self):
+        connection = self.client()
+        for method, path in ("GET", "/"), ("HEAD", "/"), ("GET", "/?next=//example.org"):
+            connection.request(method, path)
+            response = connection.getresponse()
+            self.assertEqual((response.status, response.headers["location"], response.read()), (302, "/console", b""))
+
     def test_the_console_opens_nothing_else(self):
         for method, path, status in (("GET", "/console/../v1/tables", 404), ("GET", "/console/lib", 404), ("GET", "/console//app.js", 404),
-                                     ("GET", "/consoles", 401), ("POST", "/console", 405), ("HEAD", "/console", 200)):
+                                     ("GET", "/consoles", 401), ("POST", "/console", 405), ("POST", "/", 405), ("HEAD", "/console", 200)):
             self.assertEqual(cluster.call(method, path, token=None).status, status, path)

@@ -21,6 +21,14 @@ final class ConsoleHandler {
     send(file, to: handle, of: session)
   }
 
+  /// Sends a browser that has opened `/` to the console. The location has no host, so it also works behind a proxy.
+  func redirect(_ handle: StreamHandle, _ session: ServerSession) {
+    replies.count(status: 302)
+    replies.http.begin(302)
+    replies.http.head.add("location", "/console")
+    session.respond(handle, replies.http.head)
+  }
+
   private func send(_ file: ConsoleFile, to handle: StreamHandle, of session: ServerSession) {
     let head = replies.http.head
     replies.http.begin(200)

@@ -45,7 +45,7 @@ package enum Route: Equatable {
 }
 
 /// The endpoints that need no authentication.
-package enum Probe: Equatable, Sendable { case alive, ready, leader, metrics, console }
+package enum Probe: Equatable, Sendable { case alive, ready, leader, metrics, console, root }
 
 /// Maps a request's method, path, query and headers to an operation. The router knows only the shape of the API. The
 /// node checks whether a table exists or a key is valid.
@@ -58,6 +58,7 @@ package enum Router {
     if path.equals("/readyz") { return .ready }
     if path.equals("/leaderz") { return .leader }
     if path.equals("/metrics") { return .metrics }
+    if path.equals("/") { return .root }
     return ConsoleFile.isConsolePath(path) ? .console : nil
   }
 

@@ -1,7 +1,7 @@
 import FSAPI
 import FSTransport
 
-/// Serves the routes that need no credentials: `/healthz`, `/readyz`, `/leaderz`, `/metrics` and the files of the console.
+/// Serves the routes that need no credentials: `/healthz`, `/readyz`, `/leaderz`, `/metrics`, `/` and the files of the console.
 final class ProbeHandler {
   private let lanes: Lanes
   private let counters: EdgeCounters
@@ -25,7 +25,7 @@ final class ProbeHandler {
   }
 
   func serve(_ probe: Probe, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
-    if probe != .console { counters.probes += 1 }
+    if probe != .console, probe != .root { counters.probes += 1 }
     if availability.isDraining { session.drain() }
     switch probe {
     case .alive:
@@ -50,6 +50,7 @@ final class ProbeHandler {
         }
       } catch { replies.respond(error, to: handle, session) }
     case .console: console.serve(handle, connection, session)
+    case .root: console.redirect(handle, session)
     }
   }
 }
