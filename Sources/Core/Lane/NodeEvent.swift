@@ -211,6 +211,8 @@ package enum Notice: Equatable, Sendable {
   case salvage(ShardID, SalvageStep)
   /// The corrupt replica was replaced, and applying resumes after this entry.
   case replicaRestored(ShardID, LogIndex)
+  /// A placeholder replica has received the shard's data, as in a move, and applying begins after this entry.
+  case replicaFilled(ShardID, LogIndex)
   /// The replicas' states differ, and no majority agrees.
   case statesDiffer(ShardID, LogIndex)
   /// The scrubber finished a full pass.

@@ -144,9 +144,12 @@ package final class SnapshotInstaller {
     replica.apply.applyStall = nil
     if replica.isPlaceholder {
       lane.effects.notices.append(.logDiscarded(replica.shard, applied))
+    } else if mark != nil {
+      lane.effects.notices.append(.snapshotInstalled(replica.shard, applied))
+    } else if replica.isDamaged {
+      lane.effects.notices.append(.replicaRestored(replica.shard, applied))
     } else {
-      lane.effects.notices.append(
-        mark == nil ? .replicaRestored(replica.shard, applied) : .snapshotInstalled(replica.shard, applied))
+      lane.effects.notices.append(.replicaFilled(replica.shard, applied))
     }
     markRestored(replica)
     // Until a checkpoint includes the new tree, a restart would find the damaged one.

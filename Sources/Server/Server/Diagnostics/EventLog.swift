@@ -97,8 +97,10 @@ extension Notice {
     case .shortage, .checkpointFailed, .snapshotLacksSpace, .pinnedSnapshotReleased, .changesEvicted, .reencrypted:
       .disk
     case .linkFailed, .linkWorkerFailed, .linkCopiesAgain, .failover: .replication
-    case .snapshotMade, .snapshotAbandoned, .snapshotOffered, .snapshotInstalled, .snapshotRejected, .stateDiverged,
-      .snapshotReuses, .replicaCorrupt, .salvage, .replicaRestored, .statesDiffer, .scrubDamage:
+    // Every move sends a snapshot, so a snapshot alone is not a sign of damage.
+    case .snapshotMade, .snapshotAbandoned, .snapshotOffered, .snapshotReuses, .snapshotInstalled, .replicaFilled:
+      .shard
+    case .snapshotRejected, .stateDiverged, .replicaCorrupt, .salvage, .replicaRestored, .statesDiffer, .scrubDamage:
       .repair
     }
   }

@@ -137,6 +137,8 @@ struct NoticeLog {
     case .salvage(let shard, let step): log.warning(step.text, metadata: ["shard": "\(shard)"])
     case .replicaRestored(let shard, let index):
       log.info("replica repaired", metadata: ["shard": "\(shard)", "applied": "\(index)"])
+    case .replicaFilled(let shard, let index):
+      log.info("a new replica has received the shard's data", metadata: ["shard": "\(shard)", "applied": "\(index)"])
     case .statesDiffer(let shard, let index):
       undecidedDivergences += 1
       log.error(

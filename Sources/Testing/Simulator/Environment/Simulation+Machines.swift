@@ -107,7 +107,7 @@ extension Simulation {
     case .transferringLeadership(_, _, .slowDisk): counters.count(.slowLeaderTransferred)
     case .scrubDamage(let text, let outcome): damageReported(machine, text, outcome)
     case .replicaCorrupt(_, let text): replicaCorrupt(machine, text)
-    case .replicaRestored(let shard, _):
+    case .replicaRestored(let shard, _), .replicaFilled(let shard, _):
       let record = machine.node?.catalog.shard(shard)
       counters.count(
         record?.startsEmpty == false && record?.initialVoters.contains { $0.node == machine.id } == true

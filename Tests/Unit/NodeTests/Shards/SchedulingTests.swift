@@ -221,6 +221,8 @@ import Testing
     #expect(four.voters == [four.holders[0], four.holders[1], four.spare])
     #expect(four.machine(four.spare).node.rows.totals.rows == 30)
     #expect(four.world.catalog.jobs.contains { $0.reason.contains("has been down for 10 s") })
+    let notices = four.machine(four.spare).notices
+    #expect(!notices.contains { if case .replicaRestored = $0 { true } else { false } }, "a move is not a repair")
     #expect(try !four.text(.clusterStatus).contains("will be rebuilt"))
   }
 
