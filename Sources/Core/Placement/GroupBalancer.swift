@@ -82,16 +82,21 @@ struct GroupBalancer {
         }
         let movable = groups.filter { scheduler.mayMove($0, from: from.share, to: to.share) }
         guard let i = movable.min(by: { rank(scheduler.shards[$0]) < rank(scheduler.shards[$1]) }) else { continue }
-        scheduler.decide(i, .move(voters: scheduler.voters(i, from.share, to.share)), reason(from, "has", to))
+        scheduler.decide(i, .move(voters: scheduler.voters(i, from.share, to.share)), reason("replicas", from, to))
         return true
       }
     }
     return false
   }
 
-  private func reason(_ from: Standing, _ verb: String, _ to: Standing) -> String {
-    "\(from.share.member) \(verb) \(from.inFamily) of the database's \(groups.count) groups of this kind and \(from.inAll) shards "
-      + "in all, \(to.share.member) \(verb) \(to.inFamily) and \(to.inAll)"
+  /// `subject` is "replicas" or "leaders". The counts of all shards are mentioned only if they have decided.
+  private func reason(_ subject: String, _ from: Standing, _ to: Standing) -> String {
+    let (source, target) = (from.share.member, to.share.member)
+    guard from.inFamily > to.inFamily + 1 else {
+      return "the \(subject) of all shards are uneven: \(source) has \(from.inAll) and \(target) has \(to.inAll)"
+    }
+    return "the \(subject) of \(groups.count) groups of one database are uneven: "
+      + "\(source) has \(from.inFamily) and \(target) has \(to.inFamily)"
   }
 
   // MARK: Leaders
@@ -104,7 +109,7 @@ struct GroupBalancer {
       // If the budget ends first, the next pass finds a shorter chain.
       for transfer in transfers.prefix(scheduler.budget) {
         scheduler.decide(
-          transfer.shard, .lead(nodes[transfer.receiver].share.member), reason(nodes[source], "leads", nodes[goal]))
+          transfer.shard, .lead(nodes[transfer.receiver].share.member), reason("leaders", nodes[source], nodes[goal]))
       }
       return true
     }

@@ -56,7 +56,7 @@ extension Scheduler {
         }
       }
       guard hasMoved else { return }
-      explain(last: budgetBefore - budget, " (imbalance \(before) %, then \(imbalance(measure)) %)")
+      explain(last: budgetBefore - budget, "; this changes the imbalance from \(before) % to \(imbalance(measure)) %")
     }
   }
 

@@ -63,7 +63,7 @@ private struct World {
   @Test func aBalancingDecisionReportsItsGain() {
     // 4, 4, 4 and 0 replicas become 3, 4, 4 and 1.
     let reason = World(nodes: 4, shards: 4).decisions.first?.reason
-    #expect(reason == "n1 has 4 replicas, n4 has 0 (imbalance 57.7 %, then 40.8 %)")
+    #expect(reason == "n1 has 4 replicas, n4 has 0; this changes the imbalance from 57.7 % to 40.8 %")
   }
 
   @Test func isBalancedIgnoresCoolDownsAndSplits() {
