@@ -295,6 +295,8 @@ components:
         nodes: {type: array, items: *text}
         table: *text
         reason: {type: string, description: "Why the job was started and, if applicable, why it was cancelled."}
+        started_at: {type: string, format: date-time, description: Absent if the job has started before cluster version 4.}
+        finished_at: {type: string, format: date-time, description: "Absent while the job runs, and if it has finished before cluster version 4."}
         waits_for: {type: string, description: What the job is waiting for. Absent once it has finished.}
     Cluster:
       type: object

@@ -201,7 +201,7 @@ package final class JobRunner {
     } else if case .end(let state, let why) = progress.step {
       var ended = job
       (ended.state, ended.reason) = (state, job.reason + (why.map { "; cancelled: \($0)" } ?? ""))
-      lane.commands.set(ended)
+      lane.commands.set(ended, at: lane.jobTime)
       proposer.batchInternal(lane.system)
     }
   }
@@ -218,7 +218,7 @@ package final class JobRunner {
     var cancelled = job
     cancelled.state = .cancelling
     cancelled.reason += "; cancelled: it was waiting for transactions, and the shard needs a new replica first"
-    lane.commands.set(cancelled)
+    lane.commands.set(cancelled, at: lane.jobTime)
     proposer.batchInternal(lane.system)
   }
 
@@ -422,7 +422,7 @@ package final class JobRunner {
       let job = placementAdvisor.job(for: decision)
       if job.changesSpans { splitsAndMerges += 1 }
       guard !job.changesSpans || splitsAndMerges <= JobWork.splitsAndMergesMax else { continue }
-      lane.commands.set(job)
+      lane.commands.set(job, at: lane.jobTime)
       proposer.batchInternal(lane.system)
     }
     proposer.proposeBatch(lane.system)

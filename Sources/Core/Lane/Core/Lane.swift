@@ -98,6 +98,8 @@ package final class Lane {
   package var wallTime: DateTime {
     DateTime(microseconds: wallClock.time.microseconds + Int64((now - wallClock.readAt).rawValue / 1000))
   }
+  /// The time to record with a change of a job. Nil at cluster version 3, whose nodes cannot read it.
+  package var jobTime: DateTime? { catalog.clusterVersion >= .fourth ? wallTime : nil }
   /// Requests a turn. Every event does, so only code that a session can call between events has to.
   package func noteWork() { hasWork = true }
   package func finishTurn() {

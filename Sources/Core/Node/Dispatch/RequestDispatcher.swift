@@ -220,7 +220,7 @@ final class RequestDispatcher {
     case .changeMembers(let change): membership.changeMembers(replica, handle, change)
     case .job(let command):
       do throws(Problem) {
-        lane.commands.set(try placementAdvisor.job(for: command))
+        lane.commands.set(try placementAdvisor.job(for: command), at: lane.jobTime)
         proposer.append(replica, handle)
       } catch { router.finish(handle, Reply(error)) }
     case .join(let token, let step):

@@ -4,6 +4,7 @@ import FSJournal
 import FSPlacement
 import FSPrimitives
 import FSRaft
+import FSSchema
 import FSStore
 import FSTables
 
@@ -254,8 +255,17 @@ final class StatusCollector {
     json.add("nodes", job.members.map(\.node.host).sorted().map(\.description))
     if let table = job.detachedTable.flatMap(lane.catalog.table) { json.add("table", table.name) }
     json.add("reason", job.reason)
+    let times = lane.catalog.times(ofJob: job.id)
+    if let time = times?.startedAt { json.add("started_at", text(of: time)) }
+    if let time = times?.finishedAt { json.add("finished_at", text(of: time)) }
     if !job.isOver { json.add("waits_for", obstacle(of: job)) }
     return json.finish()
+  }
+
+  private func text(of time: DateTime) -> String {
+    var text: [UInt8] = []
+    time.appendText(to: &text)
+    return String(decoding: text, as: UTF8.self)
   }
 
   private func obstacle(of job: Job) -> String {

@@ -151,6 +151,7 @@ extension Catalog {
     }
     if let lease = LaneLease(settingName: name, value: value) { return set(lease) }
     if let result = BackupResult(settingName: name, value: value) { return set(result) }
+    if let (id, times) = JobTimes.read(settingName: name, value: value) { return directory.set(times, ofJob: id) }
     if let command = SettingCommand(rowName: name, json: value) { return set(command) }
     if let rule = ReplicaRule(settingName: name, value: value) {
       return apply(ReplicaRuleCommand(rule.subject, count: rule.count))

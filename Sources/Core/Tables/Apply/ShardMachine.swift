@@ -493,6 +493,7 @@ extension Catalog {
     case .shardRemoved(let shard): remove(shard)
     case .jobSet(let job): directory.set(job)
     case .replicaRuleChanged(let command): apply(command)
+    case .jobTimesSet(let id, let times): directory.set(times, ofJob: id)
     case .jobRemoved(let id): directory.removeJob(id)
     case .firstTableSet(let id, let generation): setFirstTable(id, of: generation)
     case .defined(let table): define(table)

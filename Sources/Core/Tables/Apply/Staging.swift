@@ -46,6 +46,7 @@ struct Staging {
     indirect case shardSet(ShardRecord)
     case shardRemoved(ShardID)
     indirect case jobSet(Job)
+    indirect case jobTimesSet(UInt64, JobTimes)
     case jobRemoved(UInt64)
     indirect case replicaRuleChanged(ReplicaRuleCommand)
     case firstTableSet(TableID, Generation)

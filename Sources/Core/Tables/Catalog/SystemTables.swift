@@ -9,7 +9,7 @@
 //                  change_horizon: the timestamp before which a table whose changes are gone may have been written;
 //                  cluster_version: the `ClusterVersion`, unless it is 1; lane_lease_ID: a `LaneLease`;
 //                  setting_NAME: the value of a `ClusterSetting`; replicas_of_…: a `ReplicaRule`;
-//                  backup_KIND_BOOKMARK: a `BackupResult`
+//                  backup_KIND_BOOKMARK: a `BackupResult`; job_ID: the `JobTimes`
 //     fs_revoked   kind, serial → expires.  kind is "token" or "certificate"; expired rows may be deleted
 //     fs_nodes     node → incarnation (hexadecimal), address (HOST:PORT), state ("member" or "removed")
 //     fs_snapshots snapshot → owner, since, until (milliseconds on the shard's clock).  Pinned snapshots

@@ -369,12 +369,13 @@ package struct CommandWriter {
     bytes.appendLittleEndian(id.rawValue)
   }
 
-  /// Starts the job if it has no id. Otherwise updates its state and reason.
-  package mutating func set(_ job: Job) {
+  /// Starts the job if it has no id. Otherwise updates its state and reason. A `time` needs cluster version 4.
+  package mutating func set(_ job: Job, at time: DateTime?) {
     begin(.job)
     var writer = ByteWriter()
     writer.write(job.id)
     writer.writeSized(SystemTables.jobs.row(job.row))
+    if let time { writer.write(time.microseconds) }
     bytes += writer.bytes
   }
 

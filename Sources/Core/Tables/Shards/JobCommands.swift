@@ -16,11 +16,16 @@ struct JobCommands {
   /// Starts a job that has no id. Otherwise updates its state and reason.
   func setJob(_ reader: inout ByteReader, _ version: Timestamp) throws(PrepareFailure) -> CommandResult {
     guard area.catalog.isSystemCatalog, let id = try? reader.read(Int64.self),
-      let row = try? reader.readSized(limit: 1 << 16), reader.isAtEnd, RowView(row, SystemTables.jobs).isValid(),
+      let row = try? reader.readSized(limit: 1 << 16), RowView(row, SystemTables.jobs).isValid(),
       let wanted = Job(key: [.int64(id)], row: SystemTables.jobs.values(row: row)),
       (id == 0) == (wanted.state == .running)
     else { return .malformed }
-    if id == 0 { return try begin(wanted, version) }
+    var time: DateTime?
+    if !reader.isAtEnd {
+      guard let microseconds = try? reader.read(Int64.self), reader.isAtEnd else { return .malformed }
+      time = DateTime(microseconds: microseconds)
+    }
+    if id == 0 { return try begin(wanted, at: time, version) }
     guard var job = area.catalog.job(wanted.id), !job.isOver, job.state != .saving || wanted.isOver else {
       return .jobRejected
     }
@@ -31,10 +36,14 @@ struct JobCommands {
     if job.state == .done, let table = job.detachedTable {
       try tableCommands.dropGroupIfEmpty(job.shard, without: table, after: job, version)
     }
+    if job.isOver, let time {
+      let startedAt = area.catalog.times(ofJob: job.id)?.startedAt
+      try stage(JobTimes(startedAt: startedAt, finishedAt: time), ofJob: job.id, version)
+    }
     return try stage(job, version)
   }
 
-  private func begin(_ wanted: Job, _ version: Timestamp) throws(PrepareFailure) -> CommandResult {
+  private func begin(_ wanted: Job, at time: DateTime?, _ version: Timestamp) throws(PrepareFailure) -> CommandResult {
     guard area.catalog.rejection(of: wanted) == nil else { return .jobRejected }
     var job = wanted
     job.id = (area.catalog.jobs.last?.id ?? 0) + 1
@@ -50,8 +59,12 @@ struct JobCommands {
     }
     if area.catalog.jobs.count >= TableLimits.jobsMax, let oldest = area.catalog.jobs.first(where: \.isOver) {
       try systemRows.stageDelete(SystemTables.jobs, oldest.rowKey, version)
+      if area.catalog.times(ofJob: oldest.id) != nil {
+        try systemRows.stageDelete(SystemTables.settings, JobTimes.key(ofJob: oldest.id), version)
+      }
       area.stage(.jobRemoved(oldest.id))
     }
+    if let time { try stage(JobTimes(startedAt: time), ofJob: job.id, version) }
     return try stage(job, version)
   }
 
@@ -82,6 +95,11 @@ struct JobCommands {
     try systemRows.stagePut(SystemTables.jobs, job.rowKey, job.row, version)
     area.stage(.jobSet(job))
     return .jobSet(job.id)
+  }
+
+  private func stage(_ times: JobTimes, ofJob id: UInt64, _ version: Timestamp) throws(PrepareFailure) {
+    try systemRows.stagePut(SystemTables.settings, JobTimes.key(ofJob: id), [.json(times.settingValue)], version)
+    area.stage(.jobTimesSet(id, times))
   }
 
   private func stage(_ record: ShardRecord, _ version: Timestamp) throws(PrepareFailure) {

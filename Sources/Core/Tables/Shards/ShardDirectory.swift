@@ -14,6 +14,8 @@ struct ShardDirectory {
   private(set) var parents = SortedMap<TableID, TableID>()
   /// Sorted by id.
   private(set) var jobs: [Job] = []
+  /// By the id of the job.
+  private(set) var jobTimes: [UInt64: JobTimes] = [:]
   /// The parents of the colocation groups with each name, sorted by id.
   private(set) var groups: [Name: [Table]] = [:]
   /// The tables that have shards of their own, even if only a pending one. Each id maps to itself.
@@ -103,5 +105,10 @@ struct ShardDirectory {
     if place < jobs.count, jobs[place].id == job.id { jobs[place] = job } else { jobs.insert(job, at: place) }
   }
 
-  mutating func removeJob(_ id: UInt64) { jobs.removeAll { $0.id == id } }
+  mutating func set(_ times: JobTimes, ofJob id: UInt64) { jobTimes[id] = times }
+
+  mutating func removeJob(_ id: UInt64) {
+    jobs.removeAll { $0.id == id }
+    jobTimes[id] = nil
+  }
 }
