@@ -389,6 +389,8 @@ components:
         id: *text
         address: *text
         member: {enum: [voter, learner, joining, leaving, null]}
+        datacenter: *text
+        zone: *text
         version: *textOrNull
         state: {type: string, enum: [up, draining, relayed, stalled, failed, down]}
         lanes: *count

@@ -192,9 +192,10 @@ struct ClusterView {
     return json.finish()
   }
 
-  func nodesJSON() -> [UInt8] {
+  /// `labels` returns what a node has last reported about its place, if anything.
+  func nodesJSON(labels: (NodeID) -> NodeLabels?) -> [UInt8] {
     var json = JSONObjectWriter()
-    json.add("nodes", directory.addresses.map { nodeJSON($0.node, $0.address) })
+    json.add("nodes", directory.addresses.map { nodeJSON($0.node, $0.address, labels($0.node)) })
     let obstacle =
       following == 0
       ? nil : placementAdvisor.placementProblem(among: placementAdvisor.nodeViews) { !configuration.contains($0) }
@@ -206,11 +207,13 @@ struct ClusterView {
     return json.finish()
   }
 
-  private func nodeJSON(_ node: NodeID, _ address: String) -> [UInt8] {
+  private func nodeJSON(_ node: NodeID, _ address: String, _ labels: NodeLabels?) -> [UInt8] {
     var json = JSONObjectWriter()
     json.add("id", node.description)
     json.add("address", "\(settings.scheme)://\(address)")
     json.add("member", configuration.membership(of: node)?.rawValue)
+    if let labels, !labels.datacenter.isEmpty { json.add("datacenter", labels.datacenter) }
+    if let labels, !labels.zone.isEmpty { json.add("zone", labels.zone) }
     guard let status = heard.first(where: { $0.node == node }) else {
       json.add("version", nil)
       json.add("state", "down")

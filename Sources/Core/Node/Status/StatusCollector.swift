@@ -115,9 +115,13 @@ final class StatusCollector {
       let view = ClusterView(
         lane: lane, replicaSet: replicaSet, directory: peerSet.nodeDirectory, placementAdvisor: placementAdvisor,
         heard: NodeStatus.merging(lanes: round.heard, in: lane.system.raft.configuration))
-      let body = request.operation == .nodesStatus ? view.nodesJSON() : view.clusterJSON()
+      let body = request.operation == .nodesStatus ? view.nodesJSON(labels: labels(of:)) : view.clusterJSON()
       router.finish(round.handle, Reply(outcome: .result, body: body))
     }
+  }
+
+  private func labels(of node: NodeID) -> NodeLabels? {
+    node == lane.settings.me.node.host ? lane.settings.labels : peerSet.peer(node)?.labels
   }
 
   func ownStatus() -> NodeStatus {
