@@ -49,7 +49,7 @@ package final class BackupWriter {
     _ cluster: Cluster, _ archive: BackupArchive, _ settings: Settings, report: @escaping (Manifest) throws -> Void
   ) {
     (self.cluster, self.archive, self.settings, self.report) = (cluster, archive, settings, report)
-    recorder = ResultRecorder(cluster, bookmark: Self.firstBookmark(for: archive))
+    recorder = ResultRecorder(cluster, bookmark: Self.firstBookmark(for: archive), writingTo: archive.storage)
   }
 
   package func run() throws {
@@ -72,7 +72,7 @@ package final class BackupWriter {
     try archive.storage.holdLock()
     defer { archive.storage.releaseLock() }
     let source = try inspect(info)
-    recorder = ResultRecorder(cluster, bookmark: source.subscription)
+    recorder = ResultRecorder(cluster, bookmark: source.subscription, writingTo: archive.storage)
     if settings.verifyEverySeconds != nil {
       // Without a record, each run would read the whole chain. It then verifies only when it has taken a full backup.
       verifiedTime = try version >= .fourth ? recorder.lastVerified() : newest?.through.time

@@ -70,8 +70,11 @@ import Testing
         [8, 100, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 1, 0x62]
       ),
       (.acknowledge(name: "a", Timestamp(2)), [3, 1, 0x61, 2, 0, 0, 0, 0, 0, 0, 0]), (.drop(name: "a"), [4, 1, 0x61]),
-      (.recordBackup(name: "a", .backup, .succeeded(through: 2)), [31, 1, 0x61, 1, 1, 2, 0, 0, 0, 0, 0, 0, 0]),
-      (.recordBackup(name: "a", .rehearsal, .failed("b")), [31, 1, 0x61, 3, 2, 1, 0x62]),
+      (
+        .recordBackup(name: "a", .backup, .succeeded(through: 2), destination: "c"),
+        [31, 1, 0x61, 1, 1, 2, 0, 0, 0, 0, 0, 0, 0, 1, 0x63]
+      ),
+      (.recordBackup(name: "a", .rehearsal, .failed("b"), destination: ""), [31, 1, 0x61, 3, 2, 1, 0x62, 0]),
       (.move(name: "a", to: TableID(100), coversDatabase: true), [9, 7, 100, 0, 0, 0, 1, 0x61]),
       (.redirect(from: TableID(100), to: TableID(101)), [10, 100, 0, 0, 0, 101, 0, 0, 0]),
       (.narrow(name: "a", to: TableID(100)), [11, 100, 0, 0, 0, 1, 0x61]),

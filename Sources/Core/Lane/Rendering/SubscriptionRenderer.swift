@@ -16,7 +16,7 @@ package struct SubscriptionRenderer {
       return Reply(Problem(.tooLarge, "The limit of \(Subscription.countMax) bookmarks is reached. Drop one."))
     case (.exists, .create(let name, _, _, _)): return Reply(.subscriptionExists(name))
     case (.notFound, .acknowledge(let name, _)), (.notFound, .drop(let name)), (.notFound, .move(let name, _, _)),
-      (.notFound, .recordBackup(let name, _, _)):
+      (.notFound, .recordBackup(let name, _, _, _)):
       return Reply(.subscriptionNotFound(name))
     case (.cursorInFuture, _):
       return Reply(Problem(.invalidArgument, "The cursor is in the future. Use the timestamp of a checkpoint."))

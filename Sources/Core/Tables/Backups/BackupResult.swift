@@ -5,7 +5,7 @@ import FSSchema
 ///
 /// It exists only while the destination's bookmark does. It is the row `backup_KIND_BOOKMARK` of `fs_settings`:
 ///
-///     {"bookmark":"backup-…","kind":"verification","time":1799161200000000,"failure":null}
+///     {"bookmark":"backup-…","kind":"verification","time":1799161200000000,"failure":null,"destination":"s3://bucket/shop"}
 package struct BackupResult: Equatable, Sendable {
   package enum Kind: UInt8, CaseIterable, Sendable {
     case backup = 1
@@ -34,6 +34,7 @@ package struct BackupResult: Equatable, Sendable {
   }
 
   package static let failureBytesMax = 400
+  package static let destinationBytesMax = 400
   private static let settingPrefix = "backup_"
 
   package let bookmark: String
@@ -42,8 +43,12 @@ package struct BackupResult: Equatable, Sendable {
   package var time: UInt64?
   /// Nil unless the last run has failed.
   package var failure: String?
+  /// Where the backups are, for people to read. It is from the last run that has named it.
+  package var destination: String?
 
-  mutating func apply(_ outcome: Outcome) {
+  /// An empty `destination` leaves the recorded one unchanged.
+  mutating func apply(_ outcome: Outcome, destination: String) {
+    if !destination.isEmpty { self.destination = destination }
     switch outcome {
     case .succeeded(let through):
       time = through
@@ -60,6 +65,7 @@ package struct BackupResult: Equatable, Sendable {
     json.add("kind", kind.name)
     if let time { json.add("time", time) }
     json.add("failure", failure)
+    if let destination { json.add("destination", destination) }
     return json.finish()
   }
 }
@@ -78,7 +84,9 @@ extension BackupResult {
       }
     }
     guard let bookmark = text("bookmark"), let kind = text("kind").flatMap(Kind.init(name:)) else { return nil }
-    self.init(bookmark: bookmark, kind: kind, time: text("time").flatMap { UInt64($0) }, failure: text("failure"))
+    self.init(
+      bookmark: bookmark, kind: kind, time: text("time").flatMap { UInt64($0) }, failure: text("failure"),
+      destination: text("destination"))
   }
 }
 

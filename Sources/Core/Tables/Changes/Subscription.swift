@@ -141,7 +141,7 @@ package enum SubscriptionCommand: Equatable, Sendable {
   /// Starts dropping a table whose `TableLock` has committed at this timestamp. It can be repeated.
   case replace(TableID, at: Timestamp)
   /// Updates a `BackupResult` of the subscription. It needs cluster version 4.
-  case recordBackup(name: String, BackupResult.Kind, BackupResult.Outcome)
+  case recordBackup(name: String, BackupResult.Kind, BackupResult.Outcome, destination: String)
   /// Like `replace` or, without a timestamp, a drop, but keeps the closed shards even without a subscription. It needs cluster version 4.
   case retire(TableID, replacedAt: Timestamp?)
 
@@ -200,11 +200,12 @@ package enum SubscriptionCommand: Equatable, Sendable {
     case .replace(let table, let timestamp):
       write(77, table)
       writer.writeTimestamp(timestamp)
-    case .recordBackup(let name, let kind, let outcome):
+    case .recordBackup(let name, let kind, let outcome, let destination):
       writer.write(UInt8(31))
       writer.writeSized(name)
       writer.write(kind.rawValue)
       outcome.encode(into: &writer)
+      writer.writeSized(destination)
     case .retire(let table, let timestamp):
       write(78, table)
       writer.writeTimestamp(timestamp)
@@ -257,7 +258,9 @@ package enum SubscriptionCommand: Equatable, Sendable {
       guard let kind = BackupResult.Kind(rawValue: try reader.read()) else {
         throw .invalid("an unknown kind of result")
       }
-      self = .recordBackup(name: name, kind, try BackupResult.Outcome(from: &reader))
+      let outcome = try BackupResult.Outcome(from: &reader)
+      let destination = try reader.readText(limit: BackupResult.destinationBytesMax)
+      self = .recordBackup(name: name, kind, outcome, destination: destination)
     case 77:
       guard let table = try table(), let timestamp = try reader.readTimestamp() else { throw .truncated }
       self = .replace(table, at: timestamp)

@@ -57,11 +57,11 @@ struct SubscriptionCommands {
       }
       subscription.coversDatabase = false
       return try stage(subscription, version)
-    case .recordBackup(let name, let kind, let outcome):
+    case .recordBackup(let name, let kind, let outcome, let destination):
       guard area.catalog.subscription(named: name) != nil else { return .subscription(.notFound) }
       var result =
         area.catalog.backupResults(of: name).first { $0.kind == kind } ?? BackupResult(bookmark: name, kind: kind)
-      result.apply(outcome)
+      result.apply(outcome, destination: destination)
       try systemRows.stagePut(SystemTables.settings, result.key, [.json(result.json)], version)
       area.stage(.backupResultSet(result))
       return .subscription(.done)

@@ -193,8 +193,8 @@ final class RouteDispatcher {
     case .operation(.listSubscriptions(nil)):
       submitter.submit(
         authorizer.subscriptionListing(view, connection), head, view.startedAt, handle, connection, session)
-    case .operation(.subscription(.recordBackup(let name, let kind, let outcome))):
-      let operation = Operation.subscription(.recordBackup(name: name, kind, outcome))
+    case .operation(.subscription(.recordBackup(let name, let kind, let outcome, let destination))):
+      let operation = Operation.subscription(.recordBackup(name: name, kind, outcome, destination: destination))
       if let problem = BackupRoutes.rejection(of: operation, by: node.catalog) {
         return replies.respond(problem, to: handle, session)
       }

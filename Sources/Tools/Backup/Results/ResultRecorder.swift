@@ -10,12 +10,15 @@ import struct FSTables.BackupResult
 package struct ResultRecorder {
   private let cluster: Cluster
   private let bookmark: String
+  /// Only a writer of backups names their location. A verification may read a copy.
+  private let destination: String?
 
   private static let timeoutMilliseconds: UInt32 = 10_000
 
-  init(_ cluster: Cluster, bookmark: String) {
+  init(_ cluster: Cluster, bookmark: String, writingTo storage: (any BackupStorage)?) {
     self.cluster = cluster
     self.bookmark = bookmark
+    destination = storage.map { Self.shortened($0.fullLocation, bytesMax: BackupResult.destinationBytesMax) }
   }
 
   /// Throws unless the backups are that cluster's.
@@ -25,7 +28,7 @@ package struct ResultRecorder {
     guard try Cluster.decode(ClusterInfo.self, cluster.send(request).body, of: request.path).id == source.id else {
       throw .usage("the backups belong to another cluster")
     }
-    self.init(cluster, bookmark: source.subscription)
+    self.init(cluster, bookmark: source.subscription, writingTo: nil)
   }
 
   package func recordSuccess(of kind: BackupResult.Kind, through point: BackupPoint) {
@@ -34,9 +37,12 @@ package struct ResultRecorder {
 
   package func recordFailure(of kind: BackupResult.Kind, _ error: any Error) {
     let message = ((error as? BackupError)?.commandError ?? error as? CommandError)?.message ?? "\(error)"
+    record(kind, ["failure": Self.shortened(message, bytesMax: BackupResult.failureBytesMax)])
+  }
+
+  private static func shortened(_ text: String, bytesMax: Int) -> String {
     // A character that is cut becomes a replacement of three bytes.
-    let start = Pretty.printable(message).utf8.prefix(BackupResult.failureBytesMax - 3)
-    record(kind, ["failure": String(decoding: start, as: UTF8.self)])
+    String(decoding: Pretty.printable(text).utf8.prefix(bytesMax - 3), as: UTF8.self)
   }
 
   /// Returns the time of the last point that was verified, or nil if there is none or a verification has failed since.
@@ -45,7 +51,9 @@ package struct ResultRecorder {
     return recorded.result(.verification, of: bookmark).flatMap { $0.failure == nil ? $0.time : nil }
   }
 
-  private func record(_ kind: BackupResult.Kind, _ fields: [String: String]) {
+  private func record(_ kind: BackupResult.Kind, _ outcome: [String: String]) {
+    var fields = outcome
+    fields["destination"] = destination
     let path = URLText.subscriptionPath(bookmark) + "/" + kind.name
     var request = ClientRequest(.put, path, body: BackupArchive.json(fields), isSafeToRetry: true)
     request.timeoutMilliseconds = Self.timeoutMilliseconds

@@ -2,6 +2,8 @@
 package protocol BackupStorage: AnyObject {
   /// The location, for messages.
   var location: String { get }
+  /// The location for a reader on another machine, such as `s3://bucket/shop` or `db1:/srv/backups`. It has no credentials.
+  var fullLocation: String { get }
 
   /// Returns the size of each file, by name.
   func list() throws(BackupError) -> [String: Int]

@@ -9,6 +9,8 @@ package final class DirectoryStorage: BackupStorage {
 
   package init(_ path: String) { location = path }
 
+  package var fullLocation: String { ProcessInfo.processInfo.hostName + ":" + URL(fileURLWithPath: location).path }
+
   package func list() throws(BackupError) -> [String: Int] {
     var sizes: [String: Int] = [:]
     for name in try attempt({ () throws(SystemError) in try FileSystem.list(location) }) ?? [] {

@@ -14,6 +14,7 @@ package final class S3Storage: BackupStorage {
   private static let lockName = "lock"
 
   package let location: String
+  package var fullLocation: String { location }
   private let bucket: S3Bucket
   private let client: S3Client
   private let holder: String
