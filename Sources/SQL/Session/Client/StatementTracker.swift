@@ -68,7 +68,7 @@ final class StatementTracker {
       let duration = node.host.now - start
       let sample = StatementSample(
         startedAt: startedAt, duration: duration, counters: statements.current.counters, hasFailed: sqlState != nil,
-        isResumed: isResumed)
+        isWrite: statement.kind.isWrite, isResumed: isResumed)
       let known = statement.statistics?.settingsVersion == settingsVersion ? statement.statistics?.totals : nil
       let totals = monitor.add(sample, to: known, slowThreshold: settings.current.slowStatementThreshold) {
         StatementRecord(

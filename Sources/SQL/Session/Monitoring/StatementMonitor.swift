@@ -20,7 +20,7 @@ package struct SlowStatement: Sendable {
 /// after the columns of the system tables. Times are in microseconds since 1970.
 package final class StatementMonitor: Sendable {
   /// Called on a session's thread after each statement.
-  package typealias Observer = @Sendable (_ duration: Nanoseconds, _ hasFailed: Bool) -> Void
+  package typealias Observer = @Sendable (_ duration: Nanoseconds, _ hasFailed: Bool, _ isWrite: Bool) -> Void
 
   private struct SlowLog {
     /// Oldest first.
@@ -73,7 +73,7 @@ package final class StatementMonitor: Sendable {
   package func add(
     _ sample: StatementSample, to known: StatementTotals?, slowThreshold: Nanoseconds?, record: () -> StatementRecord
   ) -> StatementTotals {
-    observer?(sample.duration, sample.hasFailed)
+    observer?(sample.duration, sample.hasFailed, sample.isWrite)
     let threshold = min(slowNanoseconds.load(ordering: .relaxed), slowThreshold?.rawValue ?? .max)
     if sample.duration.rawValue >= threshold { addSlow(record()) }
     if let known, known.add(sample) { return known }

@@ -21,6 +21,8 @@ package struct StatementSample: Sendable {
   let duration: Nanoseconds
   let counters: StatementCounters
   let hasFailed: Bool
+  /// Whether the statement is an INSERT, UPDATE, DELETE or MERGE.
+  let isWrite: Bool
   /// Whether the execution continued a suspended portal, whose call has been counted.
   let isResumed: Bool
 }

@@ -19,6 +19,8 @@ package final class PreparedStatement {
     case utility
     /// The text has no statement.
     case empty
+
+    var isWrite: Bool { self == .insert || self == .update || self == .delete || self == .merge }
   }
 
   /// The writer of the text, which decides what its names can mean.

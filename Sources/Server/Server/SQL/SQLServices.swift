@@ -52,6 +52,7 @@ package protocol NameTranslator: AnyObject {
 package protocol SQLReports: AnyObject {
   /// The time that each fiber has waited for a slice.
   var sessionDelays: Histogram { get }
+  var statementTraffic: StatementTraffic { get }
   func addLaneMetrics(to page: inout Exposition)
   /// Call it only in lane 0.
   func addProcessMetrics(to page: inout Exposition)
@@ -63,6 +64,16 @@ package protocol SQLReports: AnyObject {
   func workload(laneUsage: [LimitUsage], processUsage: [LimitUsage]) -> any ClientWorkload
   /// Writes the slow statements of the last second to the log, up to a limit.
   func logSlowStatements()
+}
+
+/// The SQL statements of all lanes since the process started.
+package struct StatementTraffic: Sendable {
+  package var succeeded = Histogram()
+  package var failed = Histogram()
+  /// The number of INSERT, UPDATE, DELETE and MERGE statements among both.
+  package var writes: UInt64 = 0
+
+  package init() {}
 }
 
 /// Describes a lane's clients. The values are JSON objects.

@@ -29,6 +29,7 @@ final class SQLReporter: SQLReports {
   // MARK: - Metrics
 
   var sessionDelays: Histogram { sql.scheduler.queue.delays }
+  var statementTraffic: StatementTraffic { sql.shared.latencies.totals }
 
   func addLaneMetrics(to page: inout Exposition) {
     page.gauge("sql_worker_threads", "Threads for long SQL statements.", UInt64(sql.scheduler.workerCount))
@@ -58,9 +59,12 @@ final class SQLReporter: SQLReports {
     page.gauge(
       "sql_access_policy_bytes", "Memory of roles, privileges, their settings and tokens.",
       UInt64(sql.engine.policyBytes), across: .max)
+    let statements = statementTraffic
     page.histogram(
-      "sql_statement_seconds", "Duration of SQL statements.", by: "outcome", sql.shared.latencies.byOutcome,
-      across: .first)
+      "sql_statement_seconds", "Duration of SQL statements.", by: "outcome",
+      [("ok", statements.succeeded), ("error", statements.failed)], across: .first)
+    page.counter(
+      "sql_write_statements_total", "INSERT, UPDATE, DELETE and MERGE statements.", statements.writes, across: .first)
     let cache = sql.engine.resultCacheStatistics
     page.counter("sql_result_cache_hits_total", "Queries that the result cache answered.", UInt64(cache.hits))
     page.counter("sql_result_cache_misses_total", "Cacheable queries that had to be executed.", UInt64(cache.misses))

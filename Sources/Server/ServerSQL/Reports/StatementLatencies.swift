@@ -2,14 +2,17 @@ import FSPrimitives
 import FSSQLTypes
 import FSServer
 
-/// The durations of this node's SQL statements, for `filestore_sql_statement_seconds`. The threads of the sessions
-/// record them, and the node's thread reads them.
+/// The durations of this node's SQL statements, and the number of its writes, for the metrics and the traffic history. The threads of
+/// the sessions record them, and the node's thread reads them.
 final class StatementLatencies: Sendable {
-  private let histograms = SessionMutex((succeeded: Histogram(), failed: Histogram()))
+  private let state = SessionMutex(StatementTraffic())
 
-  func record(_ duration: Nanoseconds, hasFailed: Bool) {
-    histograms.withLock { hasFailed ? $0.failed.record(duration) : $0.succeeded.record(duration) }
+  func record(_ duration: Nanoseconds, hasFailed: Bool, isWrite: Bool) {
+    state.withLock { totals in
+      if hasFailed { totals.failed.record(duration) } else { totals.succeeded.record(duration) }
+      if isWrite { totals.writes += 1 }
+    }
   }
 
-  var byOutcome: [(String, Histogram)] { histograms.withLock { [("ok", $0.succeeded), ("error", $0.failed)] } }
+  var totals: StatementTraffic { state.withLock { $0 } }
 }

@@ -77,7 +77,7 @@ package final class SharedSessionState: SQLProvider {
     trapInjector = settings.faults ? TrapInjector() : nil
     self.auditQueue = auditQueue
     monitor = StatementMonitor(parameters: ServerParameters(ofNode: settings.parameters)) { [latencies] in
-      latencies.record($0, hasFailed: $1)
+      latencies.record($0, hasFailed: $1, isWrite: $2)
     }
     monitor.node = (Int64(FSRing.wallTime() / 1_000), limits.connectionsMax, settings.systemIdentifier)
     monitor.setSlowThreshold(settings.slowStatement)
