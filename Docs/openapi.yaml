@@ -1172,6 +1172,36 @@ paths:
                                    schema: *textOrNull, table: *textOrNull, bookmark: *textOrNull, count: *count, blocked: *count, age_ms: *count}
         "404": *problem
 
+  /v1/nodes/{node}/traffic:
+    parameters: [{name: node, in: path, required: true, schema: *node, example: n1}, *timeout, *route]
+    get:
+      operationId: getTraffic
+      summary: Get the whole cluster's traffic of the last day, as one node has recorded it; needs no quorum
+      responses:
+        <<: *errors
+        "200":
+          description: The samples are sorted by time. An interval that the node has not observed has none.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [interval_seconds, intervals, end, samples]
+                properties:
+                  interval_seconds: *count
+                  intervals: {<<: *count, description: The number of intervals that the history spans.}
+                  end: {<<: *count, description: "The end of the last of them, in seconds since 1970."}
+                  samples:
+                    type: array
+                    maxItems: 288
+                    items:
+                      type: object
+                      required: [start, duration_ms, nodes, missing_nodes, sql_statements, sql_writes, sql_p99_us, row_reads,
+                                 row_read_p99_us, row_writes, row_write_p99_us]
+                      properties: {start: *count, duration_ms: *count, nodes: *count, missing_nodes: *count, sql_statements: *count,
+                                   sql_writes: *count, sql_p99_us: *count, row_reads: *count, row_read_p99_us: *count,
+                                   row_writes: *count, row_write_p99_us: *count}
+        "404": *problem
+
   /v1/events:
     parameters: *common
     get:

@@ -41,6 +41,10 @@ package struct DiagnosticRequest: Equatable, Sendable {
     package static let tenants = Kind(34)
     /// The open watches and change feeds, as `WatchCensus` describes.
     package static let watches = Kind(47)
+    /// What the node's clients have requested since it started, as `TrafficReading` describes. It needs cluster version 4.
+    package static let trafficTotals = Kind(50)
+    /// The body of `GET /v1/nodes/{node}/traffic`.
+    package static let trafficHistory = Kind(51)
   }
 
   /// With a node, the reply is that node's, or `not-ready` if it cannot be reached. With nil, all nodes are asked, and the

@@ -44,6 +44,7 @@
 // - Datacenters/: the requests to and from a linked cluster, and the trust in its credentials.
 // - Observability/: logging and metrics.
 // - Diagnostics/: the reports that this node produces for other nodes and for `fscluster doctor`, and its recent events.
+// - Traffic/: the history of the cluster's requests in the last day, and its file.
 // - Check/: the routes of `fscluster check`.
 // - Names/: SQL's names and keys in administrative requests and reports.
 // - Profiling/: CPU profiles of the running process.
@@ -108,6 +109,8 @@ package final class Server {
   let faults: InjectedFaults?
   private let diskSpace: DiskSpace
   let reporter: DiagnosticReporter
+  /// Nil in all lanes but lane 0.
+  private let traffic: TrafficRecorder?
   /// Holds the directory's lock for the lifetime of the server.
   private let directory: DataDirectory
   private let encryption: Encryption?
@@ -166,8 +169,14 @@ package final class Server {
     tracing = parts.tracing
     faults = parts.faults
     diskSpace = DiskSpace(directory: parts.directory, node: parts.node, laneCount: parts.lanes.count)
+    traffic =
+      parts.lanes.isFirst
+      ? TrafficRecorder(
+        parts.configuration, node: parts.node, inbox: parts.inbox, lanes: parts.lanes, sql: parts.sql.reports,
+        log: parts.log.recording(.disk)) : nil
     reporter = DiagnosticReporter(
-      node: parts.node, inbox: parts.inbox, lanes: parts.lanes, sql: parts.sql.reports, clients: parts.clients)
+      node: parts.node, inbox: parts.inbox, lanes: parts.lanes, sql: parts.sql.reports, clients: parts.clients,
+      traffic: traffic)
     directory = parts.directory
     encryption = parts.encryption
     keys = KeyRotator(
@@ -461,7 +470,10 @@ package final class Server {
   private func maintainProcess() {
     certificates.check()
     sql.reports.logSlowStatements()
-    if phase == .serving { sql.sessions.startBackgroundWork(at: now) }
+    if phase == .serving {
+      sql.sessions.startBackgroundWork(at: now)
+      traffic?.tick(at: now)
+    }
     if case let loads = sql.sessions.measureClientLoad(), !loads.isEmpty { step(.clientLoadMeasured(loads)) }
     try? lanes.gather({ ($0.diagnostics.totals($0.clients.counters), $0.node.lockWaiters) }) { [unowned self] in
       diagnostics.observe($0, at: now)
@@ -544,6 +556,7 @@ package final class Server {
     for send in effects.linkSends { remoteSites.perform(send) }
     if !effects.failoverSends.isEmpty { effects.failoverSends.forEach(remoteSites.perform) }
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
+    if let traffic, traffic.awaitsReply { traffic.takeReply(from: &effects.replies) }
     if clients.keyWatches.hub.awaitsReplies, clients.keyWatches.takeReplies(from: &effects.replies) {
       clients.keyWatches.serve()
     }

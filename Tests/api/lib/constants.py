@@ -31,7 +31,7 @@ def keep_defaults(groups):
 def environment(cluster_path, settings):
     """Returns the variables for a node whose test has chosen `settings`. If they need it, the cluster is first marked as one for tests."""
     variables = {**os.environ, **({VARIABLE: chosen()} if chosen() else {}), **settings}
-    if variables.get(VARIABLE) or variables.get("FS_TEST_STALE_CATALOG"):
+    if variables.get(VARIABLE) or variables.get("FS_TEST_STALE_CATALOG") or variables.get("FS_TEST_TRAFFIC_SECONDS"):
         pathlib.Path(cluster_path, "ca/for-tests").touch()
     return variables
 

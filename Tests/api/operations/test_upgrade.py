@@ -325,8 +325,10 @@ class UpgradeFromPreviousRelease(Case):
             self.restart(site, OLD, 1, 2)
         self.work(site, "rolled_back")
         self.restart(site, OLD)
+        self.assertIn("The traffic history requires cluster version 4", self.rejection(site, "GET", "/v1/nodes/n1/traffic"))
         self.assertIn("cluster version 4", self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD))
         self.work(site, "finalized")
+        site.cluster.wait(lambda: site.cluster.call("GET", "/v1/nodes/n1/traffic").status == 200, "the traffic is recorded")
         self.assertEqual(self.execute(site, 2, "select count(*) from shelf"), [(9,)])
         site.cluster.wait_equal(1)
         with self.previous_release():

@@ -18,7 +18,7 @@ releaseSnapshot createBookmark listBookmarks getBookmark readChanges watchKeys a
 createSubscription listSubscriptions getSubscription acknowledgeChanges dropSubscription
 grantLease listLeases getLease renewLease revokeLease
 transferLeadership listShards splitShard mergeShard moveShard changeTable dropTable detachTable drainNode listJobs getJob cancelJob listEvents
-getCluster getNodeMetrics listNodeWatches recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
+getCluster getNodeMetrics listNodeWatches getTraffic recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
 enableFailover disableFailover bypassWitness setSequenceMargin
 getUpgrade finalizeUpgrade getCaller issueToken listTokens deleteToken changeDatabase readAuditLog
@@ -60,7 +60,7 @@ QUERIES["watchKeys"] = {"table": "packages", "key": '"bash"', "follow": "false"}
 
 for name in ORDER:
     path, method, operation = operations[name]
-    segments["node"] = "n3" if name in ("drainNode", "getNodeMetrics", "listNodeWatches") else "n4"
+    segments["node"] = "n3" if name in ("drainNode", "getNodeMetrics", "listNodeWatches", "getTraffic") else "n4"
     if name == "detachTable":
         orders = {"name": "orders", "columns": [{"name": "id", "type": "int64"}], "primary_key": ["id"], "colocation": "shop"}
         requests.post(f"{url}/v1/tables", json=orders, headers=headers).raise_for_status()

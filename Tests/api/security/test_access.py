@@ -93,6 +93,7 @@ ROUTES = {
     "GET /v1/certificates": (MONITORS,), "PUT /v1/certificates": (OPERATORS, {}), "PUT /v1/faults": (OPERATORS, {"disk_delay": "0ms"}),
     "GET /v1/nodes/{node}/watches": (MONITORS,), "GET /v1/warnings": (MONITORS,), "POST /v1/clock/confirm": (OPERATORS,),
     "GET /v1/nodes/{node}/metrics": (MONITORS,), "GET /v1/diagnostics": (MONITORS,), "POST /v1/profile": (OPERATORS, "seconds=1"),
+    "GET /v1/nodes/{node}/traffic": (MONITORS,),
     "GET /v1/encryption": (MONITORS,), "POST /v1/encryption/rotate": (OPERATORS,),
     "GET /v1/settings": (MONITORS,), "PUT /v1/settings/{setting}": (OPERATORS, {"value": "10m"}), "DELETE /v1/settings/{setting}": (OPERATORS,),
     "GET /v1/upgrade": (MONITORS,), "POST /v1/upgrade/finalize": (OPERATORS,),

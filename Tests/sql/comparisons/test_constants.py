@@ -28,7 +28,7 @@ class Drawing(unittest.TestCase):
         return dict(item.split("=") for item in constants.drawn(self.cluster.path, text))
 
     def test_a_node_of_an_ordinary_cluster_refuses_to_start(self):
-        for name, value in (constants.VARIABLE, "1"), ("FS_TEST_STALE_CATALOG", "unrelated:1"):
+        for name, value in (constants.VARIABLE, "1"), ("FS_TEST_STALE_CATALOG", "unrelated:1"), ("FS_TEST_TRAFFIC_SECONDS", "2"):
             done = subprocess.run([FILESTORED, "--config", f"{self.cluster.path}/n1/config.yaml", "--faults", "on"],
                                   env={**os.environ, name: value}, capture_output=True, text=True, timeout=120)
             self.assertEqual(done.returncode, 2, done.stderr)

@@ -87,7 +87,7 @@ extension Operation {
     case .clusterStatus, .nodesStatus: return .roles([.monitor, .backup])
     case .listJobs, .link(.status), .upgrade(.status), .settings(change: nil): return .monitoring
     case .diagnostics(let request):
-      return request.kind == .metrics || request.kind == .watches ? .monitoring : .superuser
+      return [.metrics, .watches, .trafficHistory].contains(request.kind) ? .monitoring : .superuser
     case .listSnapshots: return .roles([.monitor, .backup])
     case .pinSnapshot, .renewSnapshot, .subscription(.recordBackup): return .backup
     case .releaseSnapshot: return .roles([.backup, .administration])

@@ -17,6 +17,7 @@ import struct FSTables.VersionRange
 ///     data/LOCK              held while a process uses the directory
 ///     data/boots             the boot history, replaced atomically at each boot
 ///     data/peers             the last known progress of the other nodes' directories, and the cluster version
+///     data/traffic           the requests of the last day, for the console (TrafficFile.swift)
 ///     data/keys              the data keys, if encrypted (Encryption.swift)
 ///     data/lane-0/pages      the page file
 ///     data/lane-0/log/       the log segments

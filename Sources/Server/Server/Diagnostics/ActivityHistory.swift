@@ -55,22 +55,11 @@ struct ActivityHistory {
 
   /// A quantile is the upper bound of its bucket, or 0 without events.
   private static func latency(_ after: Histogram, since before: Histogram) -> [UInt8] {
-    var cumulative: [UInt64] = []
-    after.forEachCumulative { cumulative.append($1) }
-    var bucket = 0
-    before.forEachCumulative { _, count in
-      cumulative[bucket] -= count
-      bucket += 1
-    }
-    let count = after.count - before.count
-    func microseconds(percentile: UInt64) -> UInt64 {
-      let bucket = cumulative.firstIndex { $0 * 100 >= count * percentile } ?? Histogram.bucketCount - 1
-      return count == 0 ? 0 : Histogram.upperBound(bucket) / 1000
-    }
+    let durations = after.since(before)
     var json = JSONObjectWriter()
-    json.add("count", count)
-    json.add("median_us", microseconds(percentile: 50))
-    json.add("p99_us", microseconds(percentile: 99))
+    json.add("count", durations.count)
+    json.add("median_us", durations.microseconds(percentile: 50))
+    json.add("p99_us", durations.microseconds(percentile: 99))
     return json.finish()
   }
 }

@@ -11,13 +11,16 @@ final class DiagnosticReporter {
   private let lanes: Lanes
   private let sql: any SQLReports
   private let clients: Clients
+  /// Nil in all lanes but lane 0.
+  private let traffic: TrafficRecorder?
 
-  init(node: Node, inbox: Inbox, lanes: Lanes, sql: any SQLReports, clients: Clients) {
+  init(node: Node, inbox: Inbox, lanes: Lanes, sql: any SQLReports, clients: Clients, traffic: TrafficRecorder?) {
     self.node = node
     self.inbox = inbox
     self.lanes = lanes
     self.sql = sql
     self.clients = clients
+    self.traffic = traffic
   }
 
   /// Produces the report that this node or a peer has requested. It runs on the event loop, so a report that takes long must
@@ -64,6 +67,10 @@ final class DiagnosticReporter {
           (all: [WatchCensus]) in
           finish(Reply(outcome: .result, body: WatchCensus(merging: all).json))
         }
+      case .trafficTotals:
+        guard let traffic else { return finish(report(for: query)) }
+        try traffic.reportTotals(then: finish)
+      case .trafficHistory: finish(traffic?.reportHistory() ?? report(for: query))
       case .events:
         var json = JSONObjectWriter()
         json.add("rows", lanes.group.eventLog.rows)

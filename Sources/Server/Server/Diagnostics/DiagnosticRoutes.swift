@@ -12,7 +12,7 @@ enum DiagnosticRoutes {
     } catch { return .rejected(error) }
   }
 
-  /// `GET /v1/nodes/{node}/metrics` and `GET /v1/nodes/{node}/watches`
+  /// `GET /v1/nodes/{node}/metrics`, `…/watches` and `…/traffic`
   static func report(_ kind: DiagnosticRequest.Kind, _ head: RequestHead, _ target: Target) -> Route {
     guard let node = NodeID(name: target[2].text) else {
       return .rejected(Problem(.invalidArgument, "`\(target[2].text)` is not a valid node name. Use n1, n2, …"))

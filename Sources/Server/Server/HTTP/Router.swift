@@ -237,6 +237,9 @@ package enum Router {
     if target[1].equals("nodes"), target.count == 4, target[3].equals("watches") {
       return DiagnosticRoutes.report(.watches, head, target)
     }
+    if target[1].equals("nodes"), target.count == 4, target[3].equals("traffic") {
+      return DiagnosticRoutes.report(.trafficHistory, head, target)
+    }
     if target[1].equals("jobs"), target.count == 3 { return JobRoutes.job(head, target) }
     if target[1].equals("nodes"), target.count == 3 { return MemberRoutes.node(head, target) }
     if target[1].equals("members"), target.count == 3, target[2].equals("change") {

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// A log-linear histogram of durations, with two buckets per power of two from 1 µs to about 64 s. The error is at most
@@ -36,6 +37,39 @@ package struct Histogram: Sendable {
   mutating func add(_ other: Histogram) {
     (count, sum) = (count + other.count, sum &+ other.sum)
     for bucket in 0..<Self.bucketCount { counts[bucket] += other.counts[bucket] }
+  }
+
+  /// Returns the durations that were recorded after `earlier`, which is a previous state of this histogram.
+  func since(_ earlier: Histogram) -> Histogram {
+    var difference = self
+    difference.count &-= earlier.count
+    difference.sum &-= earlier.sum
+    for bucket in 0..<Self.bucketCount { difference.counts[bucket] &-= earlier.counts[bucket] }
+    return difference
+  }
+
+  /// Returns the upper bound of the bucket that has this percentile, in microseconds. It is 0 without any duration.
+  func microseconds(percentile: UInt64) -> UInt64 {
+    guard count > 0 else { return 0 }
+    var total: UInt64 = 0
+    for bucket in 0..<Self.bucketCount {
+      total &+= counts[bucket]
+      if total &* 100 >= count &* percentile { return Self.upperBound(bucket) / 1000 }
+    }
+    return Self.upperBound(Self.bucketCount - 1) / 1000
+  }
+
+  /// Writes varints: the count, the sum, and the count of each bucket.
+  func encode(into writer: inout ByteWriter) {
+    writer.writeVarint(count)
+    writer.writeVarint(sum)
+    for bucket in 0..<Self.bucketCount { writer.writeVarint(counts[bucket]) }
+  }
+
+  init(from reader: inout ByteReader) throws(DecodeError) {
+    count = try reader.readVarint()
+    sum = try reader.readVarint()
+    for bucket in 0..<Self.bucketCount { counts[bucket] = try reader.readVarint() }
   }
 
   /// Calls `body` with each bucket's upper bound and cumulative count, in order.

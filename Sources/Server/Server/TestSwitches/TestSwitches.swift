@@ -10,6 +10,7 @@ import struct FSTables.VersionRange
 ///     FS_TEST_NEXT_RELEASE    the node plays the next release             the setting `faults`
 ///     FS_TEST_STALE_CATALOG   statements meet stale catalogs              the marker file
 ///     FS_TEST_CONSTANTS       sizes and switches get unusual values       the marker file
+///     FS_TEST_TRAFFIC_SECONDS the traffic history has this interval       the marker file
 ///
 /// The first two act only if FileStore has a bug. The marker file is in the directory `ca`, which identifies the cluster. Only tests
 /// create it.
@@ -20,6 +21,7 @@ package struct TestSwitches: Sendable {
   /// A valid argument of `StaleCatalogFaults.init`.
   package private(set) var staleCatalog: String?
   package private(set) var constants = TestConstants()
+  private(set) var trafficIntervalSeconds: UInt64?
   /// The variables that are in effect, as `NAME=VALUE`. The value of `FS_TEST_CONSTANTS` is the one that was given.
   private(set) var assignments: [String] = []
 
@@ -56,6 +58,10 @@ package struct TestSwitches: Sendable {
     case "FS_TEST_CONSTANTS":
       try Self.requireMarker(configuration)
       constants = try TestConstants(value, known: sql.testConstants + NodeConstants.all)
+    case "FS_TEST_TRAFFIC_SECONDS":
+      try Self.requireMarker(configuration)
+      guard let seconds = UInt16(value), seconds > 0 else { throw ConfigurationError("expected 1 to 65535 seconds") }
+      trafficIntervalSeconds = UInt64(seconds)
     default: return false
     }
     return true
@@ -68,5 +74,7 @@ package struct TestSwitches: Sendable {
   }
 
   /// Whether the node works differently from one in production, even if it has no bug.
-  var changesBehavior: Bool { playsNextRelease || staleCatalog != nil || !constants.isEmpty }
+  var changesBehavior: Bool {
+    playsNextRelease || staleCatalog != nil || !constants.isEmpty || trafficIntervalSeconds != nil
+  }
 }
