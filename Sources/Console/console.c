@@ -50,6 +50,9 @@ static const struct {
   {"lib/sql-text.js", (text){
 #embed "Static/lib/sql-text.js" suffix(, 0)
   }},
+  {"lib/traffic.js", (text){
+#embed "Static/lib/traffic.js" suffix(, 0)
+  }},
   {"pages/active-queries.js", (text){
 #embed "Static/pages/active-queries.js" suffix(, 0)
   }},
@@ -65,6 +68,9 @@ static const struct {
   {"pages/jobs.js", (text){
 #embed "Static/pages/jobs.js" suffix(, 0)
   }},
+  {"pages/leases.js", (text){
+#embed "Static/pages/leases.js" suffix(, 0)
+  }},
   {"pages/metrics.js", (text){
 #embed "Static/pages/metrics.js" suffix(, 0)
   }},
@@ -76,6 +82,9 @@ static const struct {
   }},
   {"pages/replication.js", (text){
 #embed "Static/pages/replication.js" suffix(, 0)
+  }},
+  {"pages/settings.js", (text){
+#embed "Static/pages/settings.js" suffix(, 0)
   }},
   {"pages/shards.js", (text){
 #embed "Static/pages/shards.js" suffix(, 0)
@@ -91,6 +100,9 @@ static const struct {
   }},
   {"pages/users.js", (text){
 #embed "Static/pages/users.js" suffix(, 0)
+  }},
+  {"pages/watches.js", (text){
+#embed "Static/pages/watches.js" suffix(, 0)
   }},
   {"styles/base.css", (text){
 #embed "Static/styles/base.css" suffix(, 0)

@@ -11,15 +11,18 @@ import { backupsPage } from "./pages/backups.js";
 import { editorPage } from "./pages/editor.js";
 import { eventsPage } from "./pages/events.js";
 import { jobsPage } from "./pages/jobs.js";
+import { leasesPage } from "./pages/leases.js";
 import { metricsPage } from "./pages/metrics.js";
 import { nodesPage } from "./pages/nodes.js";
 import { overviewPage } from "./pages/overview.js";
 import { replicationPage } from "./pages/replication.js";
+import { settingsPage } from "./pages/settings.js";
 import { shardsPage } from "./pages/shards.js";
 import { slotsPage } from "./pages/slots.js";
 import { slowStatementsPage, statementsPage } from "./pages/statements.js";
 import { tablesPage } from "./pages/tables.js";
 import { usersPage } from "./pages/users.js";
+import { watchesPage } from "./pages/watches.js";
 import { loginForm } from "./ui/login.js";
 import { Shell } from "./ui/shell.js";
 import { restoreTheme } from "./ui/theme.js";
@@ -34,6 +37,12 @@ const clusterPages = [
   { id: "replication", title: "Replication", shortcut: "r", open: replicationPage },
   { id: "backups", title: "Backups", shortcut: "b", open: backupsPage },
   { id: "events", title: "Events", shortcut: "e", open: eventsPage },
+  { id: "settings", title: "Settings", shortcut: "c", open: settingsPage },
+];
+
+const rowAPIPages = [
+  { id: "leases", title: "Leases", shortcut: "k", open: leasesPage },
+  { id: "watches", title: "Watches", shortcut: "w", open: watchesPage },
 ];
 
 const sqlPages = [
@@ -52,6 +61,7 @@ function showConsole() {
   const shell = new Shell([
     ["Cluster", clusterPages],
     ["SQL", sqlPages],
+    ["Row API", rowAPIPages],
   ]);
   mount(container, () => shell.view());
 }

@@ -6,6 +6,7 @@ Every test also fails on a script error, a violation of the Content-Security-Pol
 import concurrent.futures
 import json
 import os
+import re
 import subprocess
 import unittest
 import urllib.parse
@@ -19,11 +20,14 @@ from cluster import FSCLUSTER, Cluster
 PAGES = [
     ("m", "Metrics", ".legend", "n3"),
     ("n", "Nodes", "td", "127.0.0.1"),
-    ("h", "Shards", ".tile", "people"),
+    ("h", "Shards", ".tile strong", "filestore (main shard)"),
     ("j", "Jobs", "td", "Split"),
     ("r", "Replication", "h3", "no standby"),
     ("b", "Backups", "h3", "No backups"),
     ("e", "Events", "td .badge", "Info"),
+    ("c", "Settings", "td", "dead-after"),
+    ("k", "Leases", "h3", "no leases"),
+    ("w", "Watches", "h3", "no open watches"),
     ("q", "SQL editor", "option", "archive"),
     ("t", "Tables", "td", "people"),
     ("s", "Statements", "td", "pg_sleep"),
@@ -35,6 +39,8 @@ PAGES = [
 ]
 # As markup, this would add elements of the class `injected`. It is short enough for a name.
 MARKUP = """<b class=injected>'&amp;"é/%#?<img class=injected src=x>"""
+TIME = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d"
+SIZE = r"[1-9][\d.]* [KMGT]iB"
 
 cluster = browser = None
 
@@ -44,6 +50,7 @@ def setUpModule():
     cluster = Cluster("console")
     unittest.addModuleCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
     cluster.token = cluster.make_token("admin")
+    cluster.settings = {node: {"FILESTORED_ZONE": f"hall{node}", "FS_TEST_TRAFFIC_SECONDS": "3"} for node in (1, 2, 3)}
     cluster.start()
     cluster.wait_ready()
     sql("create table people (id bigint primary key, name text not null default 'nobody')")
@@ -69,6 +76,23 @@ def restart(*nodes):
         cluster.start(node)
     cluster.wait_ready()
     cluster.wait(lambda: cluster.call("GET", "/v1/cluster").json["health"] == "ok", "the cluster is healthy")
+
+
+def rows(label):
+    """Returns the rows of a table on the page, each as a dictionary from the titles of the columns to the texts."""
+    return browser.script("""
+        const table = document.querySelector(`table[aria-label="${arguments[0]}"]`);
+        const [head, ...rest] = [...(table?.rows ?? [])].map((row) => [...row.cells].map((cell) => cell.textContent));
+        return rest.map((cells) => Object.fromEntries(head.map((title, index) => [title, cells[index]])))""", label)
+
+
+def wait_for_row(label, **patterns):
+    """Waits for a row whose cells match these regular expressions, and returns it. A keyword is the start of a column's title."""
+    def matches(row):
+        cells = {keyword: next(text for title, text in row.items() if title.lower().startswith(keyword.replace("_", " "))) for keyword in patterns}
+        return all(re.fullmatch(pattern, cells[keyword]) for keyword, pattern in patterns.items())
+
+    return browser.wait(lambda: next(filter(matches, rows(label)), None), f"{label} has a row with {patterns}")
 
 
 def quoted(text, mark):
@@ -200,9 +224,9 @@ class Pages(SignedIn):
         browser.tab_to("nav a", "Shards")
         browser.press(Keys.ENTER)
         browser.tab_to(".tile")
-        (first,) = browser.texts(":focus span + span")
+        (first,) = browser.texts(":focus span:last-child")
         browser.press(Keys.ARROW_RIGHT)
-        (second,) = browser.texts(".tile:focus span + span")
+        (second,) = browser.texts(".tile:focus span:last-child")
         shard = second.split(" · ")[0]
         self.assertNotEqual(first.split(" · ")[0], shard)
         count = len(browser.texts(".tile"))
@@ -222,7 +246,7 @@ class Pages(SignedIn):
         sql("insert into apart values (1)")
         sql("select count(*) from apart, people")
         browser.open("shards", "Shards")
-        browser.wait_for("td:nth-child(2)", "elsewhere")
+        wait_for_row("Shards", name=r"elsewhere \(group\)", tables="apart")
         browser.open("statements", "Statements")
         browser.wait_for("th:nth-child(5)", "Across groups")
         browser.wait_for("td", "apart, people")
@@ -248,14 +272,116 @@ class Pages(SignedIn):
     def test_the_charts_show_requests_to_another_node(self):
         def shows(series, request):
             request()
-            values = [text.removeprefix(series) for text in browser.texts(".legend li") if text.startswith(series)]
-            return len(values) == 2 and values[0] not in ("0/s", "–") and values[1].endswith((" µs", " ms", " s"))
+            rate, *latencies = [text.removeprefix(series) for text in browser.texts(".live .legend li") if text.startswith(series)]
+            return rate not in ("0/s", "–") and all(latency.endswith((" µs", " ms", " s")) for latency in latencies)
 
-        browser.wait(lambda: shows("Writes", lambda: cluster.call("PUT", "/v1/tables/hashed/rows/a", {}, node=2)), "writes appear")
+        browser.wait_for(".live .legend")
+        browser.wait(lambda: shows("Row API writes", lambda: cluster.call("PUT", "/v1/tables/hashed/rows/a", {}, node=2)), "writes appear")
         browser.wait(lambda: shows("SQL statements", lambda: sql("select 1")), "statements appear")
+        browser.wait(lambda: shows("SQL writes", lambda: sql("update people set name = name")), "the writes of SQL appear")
         browser.tab_to(".plot")
         browser.press(Keys.ARROW_LEFT)
         browser.wait_for(".chart-time", "UTC")
+
+    def test_the_last_day_is_merged_from_the_nodes_and_shows_its_gaps(self):
+        def sample(start, nodes, statements):
+            unused = dict.fromkeys(("sql_writes", "sql_p99_us", "row_reads", "row_read_p99_us", "row_writes", "row_write_p99_us"), 0)
+            return {"start": start, "duration_ms": 300_000, "nodes": nodes, "missing_nodes": 3 - nodes, "sql_statements": statements, **unused}
+
+        def copy(end, *samples):
+            return {"interval_seconds": 300, "intervals": 288, "end": end, "samples": samples}
+
+        # n1 was cut off in the first interval, no node has recorded the second, and n3 has a wrong clock.
+        copies = {"n1": copy(90_000, sample(88_800, 1, 300), sample(89_700, 3, 0)),
+                  "n2": copy(90_000, sample(88_800, 2, 600), sample(89_400, 3, 900)), "n3": copy(9_000_000)}
+        merged = browser.driver.execute_async_script("""
+            const [copies, done] = arguments;
+            const original = fetch;
+            window.fetch = (path, options) =>
+                path.endsWith('/traffic') ? Promise.resolve(Response.json(copies[path.split('/')[3]])) : original(path, options);
+            import('/console/lib/traffic.js').then(({ loadTraffic }) => loadTraffic(Object.keys(copies))).then(({ samples }) =>
+                done(samples.slice(-4).map((one) => [one.cluster?.statements ?? null, one.note || null])))""", copies)
+        self.assertEqual(merged, [[2, "1 node not counted"], [None, "not recorded"], [3, None], [0, None]])
+
+    def test_the_last_day_is_shown_after_a_reload(self):
+        def is_recorded():
+            sql("update people set name = name")
+            # The nodes begin an interval at slightly different times, so they may disagree about the first writes.
+            return sum(sample["sql_writes"] > 0 for sample in cluster.call("GET", "/v1/nodes/n2/traffic").json["samples"][-2:]) == 2
+
+        def shows_writes():
+            browser.press(Keys.ARROW_LEFT)
+            return any(re.fullmatch(r"SQL writes[\d.]*[1-9].*", text) for text in browser.texts(".last-day .legend li"))
+
+        cluster.wait(is_recorded, "two intervals have writes")
+        browser.driver.refresh()
+        browser.tab_to(".last-day .plot")
+        browser.wait(shows_writes, "the cursor is on that interval")
+
+    def test_the_root_leads_to_the_console(self):
+        browser.driver.get(f"{browser.origin}/")
+        browser.wait_until_loaded("Overview")
+
+    def test_nodes_have_a_zone_and_free_space(self):
+        for node in 1, 3:
+            wait_for_row("Nodes", node=f"n{node}", zone=f"hall{node}", free_disk=SIZE)
+
+    def test_partitions_are_shown_with_their_parent_and_their_groups_can_be_told_apart(self):
+        sql("create table sales (id bigint primary key, note text)")
+        self.addCleanup(sql, "drop table sales")
+        sql("insert into sales select n, md5(n::text) from generate_series(1, 3000) n")
+        sql("call fs_distribute('{sales:id}', groups => 2)")
+        cluster.wait(lambda: sql("select count(*) from pg_inherits where inhparent = 'sales'::regclass") == [[2]], "the table is distributed")
+        browser.open("tables", "Tables")
+        wait_for_row("Tables", name="sales", kind="Partitioned table", partitions="2", size=SIZE)
+        self.assertEqual([row["Name"] for row in rows("Tables") if "sales" in row["Name"]], ["sales"])
+        browser.click("td a", "sales")
+        for number in 0, 1:
+            wait_for_row("Partitions", name=f"sales_{number}_of_2", bound=f".*remainder {number}.*", size=SIZE)
+            wait_for_row("Shards", name=f"Hash {number} of 2, filestore", tables=f"sales_{number}_of_2")
+        browser.click("[aria-label=Partitions] a", "sales_1_of_2")
+        browser.wait_for(".toolbar", "Partition of sales FOR VALUES")
+
+    def test_a_setting_is_changed_and_reset(self):
+        def change(value):
+            browser.click("[aria-label='Change dead-after']")
+            browser.wait_for("dialog input:focus")
+            browser.paste(value)
+            browser.click("dialog[open] button", "Change setting")
+
+        self.addCleanup(cluster.call, "DELETE", "/v1/settings/dead-after")
+        browser.open("settings", "Settings")
+        change("soon")
+        browser.wait_for("dialog[open] h2", "The request failed")
+        browser.click("dialog[open] button", "Close")
+        browser.wait(lambda: not browser.texts("dialog"), "the dialog has closed")
+        change("17m")
+        wait_for_row("Settings", setting="dead-after", value="17m", source="Set for the cluster")
+        browser.click("[aria-label='Reset dead-after']")
+        browser.click("dialog[open] button", "Reset setting")
+        wait_for_row("Settings", setting="dead-after", value="5m", source="Default")
+
+    def test_the_lease_of_another_role_is_listed_and_revoked(self):
+        sql("create role lena login")
+        token = cluster.make_token("lena")
+        lease = cluster.call("POST", "/v1/leases", {"ttl": "30m"}, token=token).json["id"]
+        browser.open("leases", "Leases")
+        wait_for_row("Leases", lease=lease, owner="lena", state="Active", time_to_live="30 min")
+        browser.click(f"[aria-label='Revoke lease {lease}']")
+        browser.click("dialog[open] button", "Revoke lease")
+        browser.wait_for("h3", "no leases")
+        self.assertEqual(cluster.call("GET", f"/v1/leases/{lease}", token=token).status, 404)
+
+    def test_a_watch_on_another_node_is_listed_while_it_is_open(self):
+        command = ["curl", "-sN", "--cacert", f"{cluster.path}/ca/nodes.pem", "-H", f"authorization: Bearer {cluster.token}",
+                   cluster.url(2, "/v1/watch?table=people&key=1")]
+        browser.open("watches", "Watches")
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as watch:
+            try:
+                wait_for_row("Watches", watching=".*people", kind="Watch", user="admin", node="n2", open="1")
+            finally:
+                watch.kill()
+        browser.wait_for("h3", "no open watches")
 
     def test_the_schemas_of_all_databases_are_shown(self):
         browser.open("tables/filestore/public/people", "public.people")
@@ -302,7 +428,7 @@ class Pages(SignedIn):
         browser.wait_for("dialog[open]", "public.rewritten")
         browser.tab_to("dialog button", "Cancel job")
         browser.press(Keys.ENTER)
-        browser.wait_for("table[aria-label='Rewrites']", "Cancelled")
+        wait_for_row("Rewrites", job=f"filestore/{job}", state="Cancelled", started=TIME)
         cluster.run_fscluster("sql", "-c", "drop table rewritten")
 
     def test_a_job_is_cancelled_only_after_confirmation(self):
@@ -315,25 +441,19 @@ class Pages(SignedIn):
         self.assertEqual(cluster.call("GET", f"/v1/jobs/{job}").json["state"], "running")
         browser.press(Keys.ENTER)
         browser.click("dialog[open] button", "Cancel job")
-        browser.wait_for("[aria-label='Finished jobs'] td", "Drain")
+        wait_for_row("Finished jobs", job=str(job), kind="Drain", finished=TIME, took=r"\d.*")
 
-    def test_a_backup_is_listed_with_its_progress_and_its_bookmark_is_dropped(self):
-        def back_up():
-            command = [FSCLUSTER, "backup", "create", f"{cluster.directory}/backups", "--incremental", "--directory", cluster.path]
-            subprocess.run(command, check=True, capture_output=True)
-            [bookmark] = [one for one in cluster.call("GET", "/v1/bookmarks").json["bookmarks"] if one["name"].startswith("backup-")]
-            browser.wait_for("[aria-label=Destinations] td", bookmark["cursor"])
-            return bookmark
-
+    def test_a_backup_is_listed_with_its_place_time_and_state_and_its_bookmark_is_dropped(self):
+        place = f"{cluster.directory}/backups"
         cluster.call("POST", "/v1/bookmarks", {"name": "search", "table": "people"})
         self.addCleanup(cluster.call, "DELETE", "/v1/bookmarks/search")
         browser.open("backups", "Backups")
-        first = back_up()
-        sql("update people set name = name")
-        self.assertNotEqual(back_up()["cursor"], first["cursor"])
-        self.assertEqual(browser.texts("[aria-label=Destinations] td:first-child"), [first["name"]])
-        subprocess.run([FSCLUSTER, "backup", "verify", f"{cluster.directory}/backups", "--directory", cluster.path], check=True, capture_output=True)
-        browser.wait_for("[aria-label=Destinations] td:nth-child(3)", "s")
+        cluster.run_fscluster("backup", "create", place, "--incremental")
+        [first] = [one for one in cluster.call("GET", "/v1/bookmarks").json["bookmarks"] if one["name"].startswith("backup-")]
+        wait_for_row("Destinations", destination=f".+:{re.escape(place)}Bookmark {first['name']}", state="Not verified", newest=f"{TIME}.* ago", last_good="–")
+        self.assertEqual(len(rows("Destinations")), 1)
+        cluster.run_fscluster("backup", "verify", place)
+        wait_for_row("Destinations", state="Verified", last_good=f"{TIME}.* ago")
         browser.click(f"[aria-label='Drop {first['name']}']")
         browser.click("dialog[open] button", "Drop bookmark")
         browser.wait_for("h3", "No backups")
@@ -444,7 +564,7 @@ class Injection(SignedIn):
         sql(f"create role {name} login")
         table = {"name": MARKUP, "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]}
         self.assertEqual(cluster.call("POST", "/v1/tables", table).status, 201)
-        for page, title, selector in (("shards", "Shards", ".tile"), ("tables", "Tables", "td a"), ("statements", "Statements", "td"),
+        for page, title, selector in (("shards", "Shards", ".tile strong"), ("tables", "Tables", "td a"), ("statements", "Statements", "td"),
                                       ("slow", "Slow statements", "td"), ("users", "Users", "td")):
             browser.open(page, title)
             self.shows_as_text(selector)

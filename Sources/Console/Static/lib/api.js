@@ -57,6 +57,22 @@ export async function request(method, path, options) {
 export const get = (path, options) => request("GET", path, options);
 
 /**
+ * Gets `/v1/nodes/{node}/{report}` for each node ID. Returns `answers` as `{ node, value }`, and `failures` as
+ * `{ node, error }`. Throws if no node answers.
+ */
+export async function getFromNodes(nodes, report) {
+  const ask = (node) =>
+    get(`/v1/nodes/${encodeURIComponent(node)}/${report}`).then(
+      (value) => ({ node, value }),
+      (error) => ({ node, error }),
+    );
+  const results = await Promise.all(nodes.map(ask));
+  const failures = results.filter(({ error }) => error);
+  if (failures.length === results.length) throw failures[0]?.error ?? connectionLost();
+  return { answers: results.filter(({ error }) => !error), failures };
+}
+
+/**
  * Runs one of the console's own statements, and returns its rows as objects. Under the system authority, no other
  * role's code runs with the user's rights, and the search path is `pg_catalog`.
  */

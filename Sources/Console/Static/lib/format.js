@@ -26,7 +26,7 @@ export const seconds = orMissing((value) => {
   if (value < 1) return `${threeDigits(value * 1e3)} ms`;
   if (value < 60) return `${threeDigits(value)} s`;
   const minutes = Math.floor(value / 60);
-  if (minutes < 60) return `${minutes} min ${Math.floor(value % 60)} s`;
+  if (minutes < 60) return value % 60 < 1 ? `${minutes} min` : `${minutes} min ${Math.floor(value % 60)} s`;
   if (minutes < 1440) return `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
   return `${Math.floor(minutes / 1440)} d ${Math.floor(minutes / 60) % 24} h`;
 });

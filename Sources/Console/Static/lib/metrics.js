@@ -2,7 +2,7 @@
 
 import { requestText } from "./api.js";
 
-export const historyMs = 10 * 60_000;
+const historyMs = 10 * 60_000;
 
 export const sum = (values) => values.reduce((total, value) => total + Number(value ?? 0), 0);
 
@@ -98,6 +98,7 @@ const measures = {
   writeP50: latency(0.5, "http_request_seconds", writes),
   writeP99: latency(0.99, "http_request_seconds", writes),
   statements: rate("sql_statement_seconds_count"),
+  writeStatements: rate("sql_write_statements_total"),
   statementP50: latency(0.5, "sql_statement_seconds"),
   statementP99: latency(0.99, "sql_statement_seconds"),
   commits: rate("transactions_committed_total"),
@@ -124,7 +125,15 @@ function measure(intervals) {
 export class MetricHistory {
   /** `{ time, cluster, nodes }`, oldest first. `cluster` has the overall measures, and `nodes` those by node id. */
   samples = [];
+  /** Samples that are further apart, as after the tab was hidden, are not connected in a chart. */
+  gapMs = 20_000;
   #readings = new Map();
+
+  /** The time that a chart spans. The first sample has no rates. */
+  get spanMs() {
+    const first = this.samples[1] ?? this.samples[0];
+    return Math.min(historyMs, Math.max(30_000, this.samples.at(-1).time - first.time));
+  }
 
   /** Reads the metrics of these nodes. A node that does not respond leaves a gap. Throws if none responds. */
   async sample(nodes) {

@@ -10,10 +10,13 @@ export class Monitor {
   history = new MetricHistory();
   cluster = new Resource(() => get("/v1/cluster"), refreshMs);
   nodes = new Resource(async () => (await get("/v1/nodes")).nodes, refreshMs);
-  metrics = new Resource(async () => {
+  metrics = new Resource(async () => this.history.sample(await this.respondingNodes()), refreshMs);
+
+  /** Returns the IDs of the nodes that are not down. */
+  async respondingNodes() {
     const nodes = this.nodes.value ?? (await get("/v1/nodes")).nodes;
-    return this.history.sample(nodes.filter((node) => node.state !== "down").map((node) => node.id));
-  }, refreshMs);
+    return nodes.filter((node) => node.state !== "down").map((node) => node.id);
+  }
 
   /** Repeats forbidden requests, in case the user has been granted a role since. */
   retryForbidden() {

@@ -6,20 +6,29 @@ import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
 import { confirmAndPerform } from "../ui/dialog.js";
 import { Table } from "../ui/table.js";
-import { badge, card, emptyState, figures, loaded, notice } from "../ui/widgets.js";
+import { badge, card, emptyState, figures, loaded, muted, notice } from "../ui/widgets.js";
 
 const isBackup = ({ name }) => name.startsWith("backup-");
 
 /** A warning about a backup names its bookmark. */
 const isAbout = (warning, { name }) => warning.cause.split(/[\s(),.]+/).includes(name);
 
-function state(warnings) {
+function problemState(warnings) {
   if (warnings.some(({ kind }) => kind === "lost-consumer")) return { tone: "bad", label: "Has a gap" };
   if (warnings.some(({ kind }) => kind === "failed-backup")) return { tone: "bad", label: "Failed" };
-  return warnings.length ? { tone: "warning", label: "Falling behind" } : { tone: "good", label: "Retaining changes" };
+  return { tone: "warning", label: "Falling behind" };
 }
 
-const warningNotice = (warning) => notice(state([warning]).tone, `${warning.cause} ${warning.remedy}`);
+/** A backup is good once it has been read (Docs/Decisions/0315). */
+const readingKinds = ["verification", "rehearsal"];
+
+function state(warnings, results) {
+  if (warnings.length) return problemState(warnings);
+  if (latest(results, readingKinds)) return { tone: "good", label: "Verified" };
+  return results.length ? { tone: "warning", label: "Not verified" } : { tone: "neutral", label: "No result recorded" };
+}
+
+const warningNotice = (warning) => notice(problemState([warning]).tone, `${warning.cause} ${warning.remedy}`);
 
 function noBackups() {
   const advice = h("p", {}, "The cluster retains no changes for a backup. To take one now, and then every minute:");
@@ -27,10 +36,18 @@ function noBackups() {
   return card({}, emptyState("backups", "No backups are being taken", advice, command));
 }
 
-/** The seconds since the latest point that a run of one of these kinds has covered, or null. */
-function age(results, ...kinds) {
+/** The latest point that a run of one of these kinds has covered, in milliseconds since 1970, or null. */
+function latest(results, kinds) {
   const times = results.filter(({ kind, time }) => time && kinds.includes(kind)).map(({ time }) => Number(time));
-  return times.length ? Math.max(0, Date.now() / 1e3 - Math.max(...times) / 1e6) : null;
+  return times.length ? Math.max(...times) / 1e3 : null;
+}
+
+const age = (time) => `${format.seconds(Math.max(1, Math.round((Date.now() - time) / 1e3)))} ago`;
+
+const twoLines = (first, second) => [h("div", {}, first), muted(second)];
+
+function timeFigure(label, time, advice) {
+  return time ? [label, age(time), `${format.dateTime(time)} UTC`] : [label, "None", advice];
 }
 
 const snapshotColumns = [
@@ -46,35 +63,37 @@ export function backupsPage({ load }) {
   const workload = load(() => get("/v1/warnings"), 5000);
   const recorded = load(() => get("/v1/tables/fs_settings/rows?start=backup_&end=backupa&limit=1000"), 5000);
   const results = () => recorded.value.rows.map((row) => row.value);
-  const ageColumn = (title, ...kinds) => ({
-    title,
-    value: ({ name }) =>
-      age(
-        results().filter(({ bookmark }) => bookmark === name),
-        ...kinds,
-      ),
-    format: format.seconds,
-  });
+  const resultsOf = ({ name }) => results().filter(({ bookmark }) => bookmark === name);
+  const destinationOf = (backup) => resultsOf(backup).find((result) => result.destination)?.destination;
+  const timeColumn = (title, kinds) => {
+    const value = (backup) => latest(resultsOf(backup), kinds);
+    const cell = (backup) => value(backup) && twoLines(format.dateTime(value(backup)), age(value(backup)));
+    return { title: `${title} (UTC)`, value, cell };
+  };
   const warningsOf = (backup) => workload.value.warnings.filter((warning) => isAbout(warning, backup));
-  const release = ({ name }) =>
+  const release = (backup) =>
     confirmAndPerform(
-      `Stop retaining changes for ${name}?`,
+      `Stop retaining changes for ${destinationOf(backup) ?? backup.name}?`,
       h("p", {}, "The existing backups remain. The next backup to that destination must be a full one."),
       "Drop bookmark",
-      () => request("DELETE", `/v1/bookmarks/${encodeURIComponent(name)}`).then(() => listing.refresh()),
+      () => request("DELETE", `/v1/bookmarks/${encodeURIComponent(backup.name)}`).then(() => listing.refresh()),
     );
   const destinations = new Table({
     label: "Destinations",
     key: (backup) => backup.name,
-    sortBy: "Bookmark",
+    sortBy: "Destination",
     columns: [
-      { title: "Bookmark", value: (backup) => backup.name },
-      { title: "State", cell: (backup) => badge(state(warningsOf(backup))) },
-      ageColumn("Last good", "verification", "rehearsal"),
-      ageColumn("Newest", "backup"),
-      ageColumn("Last rehearsed", "rehearsal"),
+      {
+        title: "Destination",
+        class: "wrap",
+        value: (backup) => destinationOf(backup) ?? backup.name,
+        cell: (backup) => twoLines(destinationOf(backup) ?? "Not recorded", `Bookmark ${backup.name}`),
+      },
+      { title: "State", cell: (backup) => badge(state(warningsOf(backup), resultsOf(backup))) },
+      timeColumn("Newest", ["backup"]),
+      timeColumn("Last good", readingKinds),
+      timeColumn("Last rehearsed", ["rehearsal"]),
       { title: "User", value: (backup) => backup.owner },
-      { title: "Changes retained after", value: (backup) => backup.cursor },
       {
         title: "Action",
         cell: (backup) =>
@@ -95,8 +114,8 @@ export function backupsPage({ load }) {
       return [
         backups.flatMap(warningsOf).map(warningNotice),
         figures([
-          ["Last good backup", format.seconds(age(results(), "verification", "rehearsal")), "Age of the verified point"],
-          ["Destinations", format.integer(backups.length), "Each has a bookmark"],
+          timeFigure("Newest backup", latest(results(), ["backup"]), "No result has been recorded"),
+          timeFigure("Last good backup", latest(results(), readingKinds), "Run fscluster backup verify"),
           ["Retained changes", format.bytes(retained), "For all consumers, on one node"],
           ["Pinned snapshots", format.integer(pinned.snapshots.length), "A running full backup has one"],
         ]),

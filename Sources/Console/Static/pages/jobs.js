@@ -15,6 +15,19 @@ const stateColumn = {
   cell: ({ state }) => badge({ tone: tones[state] ?? "info", label: format.capitalized(state) }),
 };
 
+/** Jobs from before cluster version 4 have no times. */
+const timeColumn = (title, member) => ({
+  title: `${title} (UTC)`,
+  value: (job) => job[member] && Date.parse(job[member]),
+  cell: (job) => format.dateTime(job[member]),
+});
+
+const durationColumn = {
+  title: "Took",
+  value: ({ started_at: start, finished_at: end }) => start && end && Math.max(0, Date.parse(end) - Date.parse(start)),
+  format: format.milliseconds,
+};
+
 const columns = [
   { title: "Job", value: (job) => job.id },
   { title: "Kind", value: (job) => format.capitalized(job.kind) },
@@ -29,7 +42,7 @@ const columns = [
 ];
 
 const rewriteQuery = `select id, database::text, description, state, phase, pause_reason, waiting_for, rows_copied,
-  rows_compared, started_at::text, error from pg_catalog.fs_all_rewrites`;
+  rows_compared, started_at, finished_at, error from pg_catalog.fs_all_rewrites`;
 
 const rewriteName = (job) => `${job.database}/${job.id}`;
 
@@ -60,7 +73,7 @@ function rewriteList(load) {
     h("button.button.small", { "aria-label": `Cancel job ${rewriteName(job)}`, onclick: () => cancel(job) }, "Cancel");
   const table = new Table({
     key: rewriteName,
-    sortBy: "Started",
+    sortBy: "Started (UTC)",
     descending: true,
     label: "Rewrites",
     pageSize: 10,
@@ -69,7 +82,8 @@ function rewriteList(load) {
       { title: "Request", value: (job) => job.description, class: "wrap" },
       stateColumn,
       { title: "Progress", value: rewriteProgress },
-      { title: "Started", value: (job) => job.started_at, cell: (job) => job.started_at.slice(0, 19) },
+      timeColumn("Started", "started_at"),
+      timeColumn("Finished", "finished_at"),
       { title: "Detail", value: rewriteDetail, class: "wrap" },
       { title: "Action", cell: cancelButton },
     ],
@@ -113,6 +127,7 @@ export function jobsPage({ load }) {
     empty: "No jobs are running.",
     columns: [
       ...columns,
+      timeColumn("Started", "started_at"),
       { title: "Waiting for", value: (job) => job.waits_for, class: "wrap" },
       { title: "Action", cell: cancelButton },
     ],
@@ -121,7 +136,7 @@ export function jobsPage({ load }) {
     ...shared,
     label: "Finished jobs",
     empty: "No job has finished yet.",
-    columns,
+    columns: [...columns, timeColumn("Finished", "finished_at"), durationColumn],
     pageSize: 20,
   });
   const view = () =>

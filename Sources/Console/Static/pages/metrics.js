@@ -8,23 +8,22 @@ import { dropdown, loaded, muted } from "../ui/widgets.js";
 const perSecond = { unit: format.rate, floor: 4 };
 const duration = { unit: format.seconds, floor: 0.001 };
 
+/** SQL, and the reads and the writes of the row API, have the same color in every chart. */
+const requestSeries = (statements, reads, writes) => [
+  ["SQL statements", statements, 0],
+  ["Row API reads", reads, 2],
+  ["Row API writes", writes, 3],
+];
+
 export const throughputChart = {
   title: "Throughput",
-  series: [
-    ["Reads", "reads"],
-    ["Writes", "writes"],
-    ["SQL statements", "statements"],
-  ],
+  series: requestSeries("statements", "reads", "writes").toSpliced(1, 0, ["SQL writes", "writeStatements", 1]),
   ...perSecond,
 };
 
 export const latencyChart = {
   title: "Latency, 99th percentile",
-  series: [
-    ["Reads", "readP99"],
-    ["Writes", "writeP99"],
-    ["SQL statements", "statementP99"],
-  ],
+  series: requestSeries("statementP99", "readP99", "writeP99"),
   ...duration,
 };
 
@@ -40,15 +39,7 @@ const allCharts = [
     ],
     ...perSecond,
   },
-  {
-    title: "Latency, median",
-    series: [
-      ["Reads", "readP50"],
-      ["Writes", "writeP50"],
-      ["SQL statements", "statementP50"],
-    ],
-    ...duration,
-  },
+  { title: "Latency, median", series: requestSeries("statementP50", "readP50", "writeP50"), ...duration },
   {
     title: "HTTP errors",
     series: [

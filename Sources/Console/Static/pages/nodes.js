@@ -9,12 +9,17 @@ import { chartGrid } from "./metrics.js";
 function stateBadge({ state, member }) {
   if (state === "up" && member !== "voter")
     return badge({ tone: "info", label: format.capitalized(member ?? "not a member") });
-  return badge({ tone: { up: "good", draining: "warning", relayed: "warning" }[state] ?? "bad", label: format.capitalized(state) });
+  return badge({
+    tone: { up: "good", draining: "warning", relayed: "warning" }[state] ?? "bad",
+    label: format.capitalized(state),
+  });
 }
 
 /** A node that is down reports no replicas, which does not mean that it has none. */
 const countReplicas = (node, matches) => (node.state === "down" ? null : node.replicas.filter(matches).length);
 const isLeader = (replica) => replica.role === "leader";
+
+const zoneOf = ({ datacenter, zone }) => (datacenter ? `${datacenter}/${zone}` : zone);
 
 function memoryMeter({ memory }) {
   return memory && meter(memory.resident_bytes / memory.budget_bytes, format.bytes(memory.resident_bytes));
@@ -30,12 +35,14 @@ export function nodeTable(monitor) {
       { title: "Node", value: (node) => node.id, cell: (node) => link(node.id, "nodes", node.id) },
       { title: "State", value: (node) => node.state, cell: stateBadge },
       { title: "Address", value: (node) => format.hostAndPort(node.address) },
+      { title: "Zone", value: zoneOf },
       { title: "Version", value: (node) => node.version },
       { title: "Uptime", value: (node) => now(node).uptime, format: format.seconds },
       { title: "Replicas", value: (node) => countReplicas(node, () => true), format: format.integer },
       { title: "Leaders", value: (node) => countReplicas(node, isLeader), format: format.integer },
       { title: "CPU", value: (node) => now(node).cpu, format: format.percent },
       { title: "Data", value: (node) => node.disk?.data_bytes, format: format.bytes },
+      { title: "Free disk", value: (node) => now(node).diskAvailable, format: format.bytes },
       { title: "Memory", value: (node) => node.memory?.resident_bytes, format: format.bytes, cell: memoryMeter },
     ],
   });
@@ -51,6 +58,7 @@ function nodeFacts(node, now) {
   const process = facts([
     ["State", stateBadge(node)],
     ["Address", format.hostAndPort(node.address)],
+    ["Zone", zoneOf(node) ?? format.missing],
     ["Version", node.version ?? format.missing],
     ["Uptime", format.seconds(now.uptime)],
     memory && ["Memory", [format.bytes(memory.resident_bytes), muted(` of ${format.bytes(memory.budget_bytes)}`)]],
@@ -60,7 +68,7 @@ function nodeFacts(node, now) {
     ["Data", format.bytes(disk?.data_bytes)],
     ["Log", format.bytes(disk?.log_bytes)],
     ["Garbage", format.bytes(disk?.garbage_bytes)],
-    ["Available", format.bytes(now.diskAvailable)],
+    ["Free disk", format.bytes(now.diskAvailable)],
     scrub && ["Scrub", scrubText(scrub)],
     scrub && ["Damaged pages", `${scrub.damage_found} found, ${scrub.damage_rewritten} rewritten`],
   ]);

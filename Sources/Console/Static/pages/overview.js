@@ -1,12 +1,13 @@
-// Health and problems first, then the load and the nodes.
+// Health and problems first, then the load now and in the last day, and the nodes.
 
 import { get } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
 import { sum } from "../lib/metrics.js";
+import { loadTraffic } from "../lib/traffic.js";
 import { Chart } from "../ui/chart.js";
 import { icon } from "../ui/icons.js";
-import { card, figures, link, loaded } from "../ui/widgets.js";
+import { card, figures, link, loaded, muted, notice } from "../ui/widgets.js";
 import { latencyChart, throughputChart } from "./metrics.js";
 import { nodeTable } from "./nodes.js";
 
@@ -106,26 +107,49 @@ function keyFigures(nodes, now) {
       format.bytes(total((node) => node.memory?.resident_bytes)),
       `of ${format.bytes(total((node) => node.memory?.budget_bytes))}`,
     ],
+    ["SQL statements", format.rate(now.statements), `${format.rate(now.writeStatements)} are writes`],
     ["Connections", format.integer(now.connections), "Open on all nodes"],
   ]);
+}
+
+/** Returns a function that shows the throughput and the latency of a history. */
+function chartRow(name, period) {
+  const charts = [throughputChart, latencyChart].map((one) => new Chart({ ...one, title: `${one.title}, ${period}` }));
+  return (history) =>
+    h(
+      `div.columns.${name}`,
+      {},
+      charts.map((chart) => chart.view(history)),
+    );
+}
+
+function lastDay(monitor, load) {
+  const traffic = load(async () => loadTraffic(await monitor.respondingNodes()), 60_000);
+  const charts = chartRow("last-day", "last 24 hours");
+  const explanation = ({ intervalMs }) =>
+    `Each point covers the preceding ${format.milliseconds(intervalMs)}. A gap in the throughput was not recorded. ` +
+    "In shaded intervals, the requests to some nodes were not counted.";
+  return () => {
+    const { value, error } = traffic;
+    if (!value) return error && notice("info", `The last 24 hours cannot be shown. ${error.message}`);
+    if (value.samples.length) return [charts(value), muted(explanation(value))];
+    const wait = format.milliseconds(value.intervalMs);
+    return notice("info", `The charts of the last 24 hours appear after their first interval, within ${wait}.`);
+  };
 }
 
 export function overviewPage({ monitor, load }) {
   const workload = load(() => get("/v1/warnings"), 5000);
   const warnings = () => (workload.error ? null : workload.value?.warnings);
   const check = load(() => get("/v1/check"), 30000);
-  const charts = [new Chart(throughputChart), new Chart(latencyChart)];
+  const [live, day] = [chartRow("live", "live"), lastDay(monitor, load)];
   const table = nodeTable(monitor);
   const view = () =>
     loaded([monitor.cluster, monitor.nodes], (cluster, nodes) => [
       healthBanner(monitor, listProblems(cluster, warnings(), check.value), check.value?.last),
       keyFigures(nodes, monitor.history.latest()),
-      monitor.history.samples.length > 0 &&
-        h(
-          "div.columns",
-          {},
-          charts.map((chart) => chart.view(monitor.history)),
-        ),
+      monitor.history.samples.length > 0 && live(monitor.history),
+      day(),
       card({ title: "Nodes", flush: true, actions: link("Shard map", "shards") }, table.view(nodes)),
     ]);
   return { view };

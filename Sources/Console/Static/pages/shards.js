@@ -22,8 +22,8 @@ export function shardTable() {
     empty: "There are no shards.",
     columns: [
       { title: "Shard", value: (shard) => shard.id, cell: (shard) => link(shard.id, "shards", shard.id) },
-      { title: "Group", value: (shard) => shard.group },
-      { title: "Tables", value: (shard) => shard.names.join(" "), cell: (shard) => shard.label },
+      { title: "Name", value: (shard) => shard.title },
+      { title: "Tables", value: (shard) => shard.names.join(" "), cell: (shard) => shard.contents },
       { title: "State", value: (shard) => shardState(shard).label, cell: (shard) => badge(shardState(shard)) },
       { title: "Leader", value: (shard) => shard.leader },
       { title: "Replicas", cell: replicas },
@@ -57,18 +57,18 @@ const colorings = {
 function tile(shard, weight, color) {
   const state = shardState(shard);
   const lines = [
+    ...(shard.contents === shard.title ? [] : [shard.contents]),
     `${format.bytes(shard.bytes)} · ${format.rate(shard.load)}`,
     `Shard ${shard.id} · ${shard.leader ?? "no leader"}`,
   ];
-  const group = shard.group ? [`Group ${shard.group}`] : [];
-  const description = [shard.label, ...group, ...lines, state.label].join("\n");
+  const description = [shard.title, ...lines, state.label].join("\n");
   return {
     key: shard.id,
     weight,
     color,
     lines,
     description,
-    title: shard.label,
+    title: shard.title,
     class: state.tone,
     href: route("shards", shard.id),
   };
@@ -173,6 +173,7 @@ function shardDetails(id, load) {
     return [
       shard.note && notice("info", shard.note),
       figures([
+        ["Name", shard.title],
         ["State", shardState(shard).label],
         ["Leader", shard.leader ?? format.missing],
         ["Size", format.bytes(shard.bytes)],

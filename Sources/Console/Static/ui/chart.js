@@ -1,12 +1,10 @@
-// A line chart of the metric history. The pointer and the arrow keys select a time, whose values the legend shows.
+// A line chart of a history. The pointer and the arrow keys select a time, whose values the legend shows.
 
 import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
-import { historyMs, measuresOf } from "../lib/metrics.js";
+import { measuresOf } from "../lib/metrics.js";
 import { card } from "./widgets.js";
 
-/** Samples that are further apart, as after the tab was hidden, are not connected. */
-const gapMs = 20_000;
 const [width, height] = [1000, 100];
 
 export const seriesColor = (index) => `var(--series-${index % 6})`;
@@ -19,7 +17,7 @@ function axisLimit(highest, isBytes) {
 }
 
 /** Divides the points into runs without a missing value or a long pause. */
-function runs(points) {
+function runs(points, gapMs) {
   const result = [];
   points.forEach((point, index) => {
     const previous = points[index - 1];
@@ -34,25 +32,31 @@ export class Chart {
   #cursorTime = null;
 
   /**
-   * `series` lists `[label, measure]`. With `perNode`, a measure, there is one line for each node instead. `unit`
-   * formats a value, and the axis reaches at least `floor`.
+   * `series` lists `[label, measure]`, optionally with the number of a color. With `perNode`, a measure, there is one
+   * line for each node instead. `unit` formats a value, and the axis reaches at least `floor`.
    */
   constructor({ title, series, perNode, unit, floor }) {
     Object.assign(this, { title, series, perNode, unit, floor });
   }
 
-  /** Shows the whole cluster, or one node. */
-  view({ samples }, node = null) {
+  /**
+   * Shows the whole cluster, or one node. The history is that of metrics.js or traffic.js. A sample may have a `note`
+   * for the reader, and is shaded if it `isIncomplete`.
+   */
+  view({ samples, spanMs: span, gapMs }, node = null) {
     const lines = this.#lines(samples, node);
     const end = samples.at(-1).time;
-    const span = Math.min(historyMs, Math.max(30_000, end - (samples[1] ?? samples[0]).time));
     const highest = Math.max(this.floor, ...lines.flatMap((line) => line.points.map((point) => point.value ?? 0)));
     const limit = axisLimit(highest, this.unit === format.bytes);
     const scale = { x: (time) => width * (1 - (end - time) / span), y: (value) => height * (1 - value / limit) };
     const times = samples.map((sample) => sample.time).filter((time) => time >= end - span);
     const cursor = times.includes(this.#cursorTime) ? this.#cursorTime : null;
     const yLabels = [1, 0.75, 0.5, 0.25].map((step) => this.unit(limit * step)).concat("0");
-    const xLabels = [1, 2 / 3, 1 / 3, 0].map((step) => format.clock(end - span * step));
+    const clock = (time) => (span > 30 * 60_000 ? format.clock(time).slice(0, 5) : format.clock(time));
+    const xLabels = [1, 2 / 3, 1 / 3, 0].map((step) => clock(end - span * step));
+    const note = samples.find((sample) => sample.time === cursor)?.note;
+    const caption = cursor && [`${clock(cursor)} UTC`, note && `, ${note}`];
+    const shapes = [this.#shading(samples, scale, gapMs), this.#curves(lines, scale, times[0], gapMs)];
     const axis = (name, labels) =>
       h(
         `div.${name}`,
@@ -60,31 +64,44 @@ export class Chart {
         labels.map((text) => h("span", {}, text)),
       );
     return card(
-      { title: this.title, actions: h("span.muted.chart-time", {}, cursor && `${format.clock(cursor)} UTC`) },
-      h("div.chart", {}, axis("y-axis", yLabels), this.#plot(lines, scale, times, cursor), axis("x-axis", xLabels)),
+      { title: this.title, actions: h("span.muted.chart-time", {}, caption) },
+      h("div.chart", {}, axis("y-axis", yLabels), this.#plot(shapes, scale, times, cursor), axis("x-axis", xLabels)),
       this.#legend(lines, cursor ?? end, cursor !== null),
     );
   }
 
   #lines(samples, node) {
-    const line = (label, measure, id) => ({
+    const line = (label, measure, id, color) => ({
       label,
+      style: { color: seriesColor(color) },
       points: samples.map((sample) => ({ time: sample.time, value: measuresOf(sample, id)[measure] ?? null })),
     });
-    if (!this.perNode) return this.series.map(([label, measure]) => line(label, measure, node));
+    if (!this.perNode) {
+      return this.series.map(([label, measure, color], index) => line(label, measure, node, color ?? index));
+    }
     const nodes = node ? [node] : [...new Set(samples.flatMap((sample) => [...sample.nodes.keys()]))].sort();
-    return nodes.map((id) => line(id, this.perNode, id));
+    return nodes.map((id, index) => line(id, this.perNode, id, index));
   }
 
-  #plot(lines, { x, y }, times, cursor) {
-    const grid = [0, 1, 2, 3, 4].map((step) => `M0 ${(height * step) / 4}H${width}`).join("");
-    const shapes = lines.map(({ points }, index) => {
-      const style = { color: seriesColor(index) };
-      return runs(points.filter((point) => point.time >= times[0])).map((run) => {
+  #curves(lines, { x, y }, start, gapMs) {
+    return lines.map(({ points, style }) => {
+      const visible = points.filter((point) => point.time >= start);
+      return runs(visible, gapMs).map((run) => {
         const d = `M${run.map((point) => `${x(point.time).toFixed(1)} ${y(point.value).toFixed(2)}`).join("L")}h0`;
         return [h("path.area", { style, d: `${d}V${height}H${x(run[0].time)}Z` }), h("path.line", { style, d })];
       });
     });
+  }
+
+  #shading(samples, { x }, bandMs) {
+    const edge = (time) => Math.min(width, Math.max(0, x(time))).toFixed(1);
+    const band = ({ time }) => `M${edge(time - bandMs / 2)} 0V${height}H${edge(time + bandMs / 2)}V0Z`;
+    const incomplete = samples.filter((sample) => sample.isIncomplete);
+    return incomplete.length > 0 && h("path.incomplete", { d: incomplete.map(band).join("") });
+  }
+
+  #plot(shapes, { x }, times, cursor) {
+    const grid = [0, 1, 2, 3, 4].map((step) => `M0 ${(height * step) / 4}H${width}`).join("");
     const onpointermove = (event) => {
       const box = event.currentTarget.getBoundingClientRect();
       const distance = (time) => Math.abs(x(time) / width - (event.clientX - box.left) / box.width);
@@ -113,9 +130,9 @@ export class Chart {
   }
 
   #legend(lines, time, isAnnounced) {
-    const entry = ({ label, points }, index) => {
+    const entry = ({ label, points, style }) => {
       const value = this.unit(points.find((point) => point.time === time).value);
-      return h("li", {}, h("span.swatch", { style: { color: seriesColor(index) } }), label, h("strong", {}, value));
+      return h("li", {}, h("span.swatch", { style }), label, h("strong", {}, value));
     };
     return h("ul.legend", { "aria-live": isAnnounced ? "polite" : "off" }, lines.map(entry));
   }
