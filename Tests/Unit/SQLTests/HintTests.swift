@@ -165,6 +165,26 @@ import Testing
     #expect(node.run(asOwner).last == ["INSERT 0 1"])
   }
 
+  @Test func theCreatorOfTheSchemaGainsNothing() {
+    let trap = """
+      create function hint_plan.pg_extension_config_dump(text, text) returns void language plpgsql as
+        'begin alter role writer superuser; end'
+      """
+    node.run(["create role writer; grant create on database filestore to writer"])
+    node.run(["set role writer", "create schema hint_plan", trap])
+    node.run(["create extension pg_hint_plan with schema hint_plan", "grant all on hint_plan.hints to writer"])
+    #expect(
+      node.run("select rolsuper, (select count(*) from hint_plan.hints) from pg_roles where rolname = 'writer'") == [
+        "f|0"
+      ])
+    let replacement = """
+      create or replace trigger apply_hints after truncate on hint_plan.hints execute function hint_plan.apply_hints()
+      """
+    for statement in ["alter schema hint_plan rename to other", replacement] {
+      #expect(node.run(["set role writer", statement])[1] == ["ERROR 42501"])
+    }
+  }
+
   @Test func theNumberOfStoredHintsIsLimited() {
     let insertion = "insert into hint_plan.hints (query_id, hints) select generate_series(1, 1001), ''"
     #expect(node.run(["create extension pg_hint_plan", insertion])[1] == ["ERROR 54000"])

@@ -64,7 +64,8 @@ struct ExtensionEditor {
     guard cube.oid == BuiltInExtension.cube.oid else {
       throw SQLError.unsupported("earthdistance beside an extension cube from files", hint: "Install cube again.")
     }
-    try editor.refresh()
+    // The constraints name the schema, so its owner must not put another one in its place meanwhile.
+    try editor.depend(on: [cube.schema])
     let schema = Quoting.identifier(catalog.schema(cube.schema)?.name ?? "")
     return try DomainEditor(editor).create(
       member: EarthDistanceFunctions.domainName, of: installed, over: .cube,

@@ -16,6 +16,15 @@ struct StoredHintEditor {
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
+  /// Throws 42501 if this is the table of hints, and the current role does not own it. A trigger can change the rows that others write,
+  /// or replace the trigger that checks the writer.
+  func checkCanAddTrigger(to table: TableDescriptor) throws {
+    guard let installed = catalog.installedExtension(named: StoredHint.extensionName),
+      catalog.owningExtension(of: table.oid) == installed.oid
+    else { return }
+    try editor.requireOwnership(of: table)
+  }
+
   /// Throws 42501, 42704, 54000 or 55000.
   func update() throws {
     try editor.session.require(.fourth, for: "a stored hint")
@@ -43,6 +52,8 @@ struct StoredHintEditor {
   }
 
   private func rows(of table: TableDescriptor) throws -> [StoredHint] {
+    // The schema's owner could otherwise give its name to a schema with a view, whose functions would run as the current role.
+    try editor.depend(on: [table.schema])
     let name = [catalog.schema(table.schema)?.name ?? "", table.name].map(Quoting.identifier).joined(separator: ".")
     let query =
       "SELECT query_id::pg_catalog.int8, application_name::pg_catalog.text, hints::pg_catalog.text FROM \(name)"

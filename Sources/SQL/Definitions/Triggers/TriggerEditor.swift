@@ -125,6 +125,7 @@ struct TriggerEditor {
     guard let table = relation.asTable, table.materialized == nil else {
       throw SQLError(.wrongObjectType, "relation \"\(syntax.relation.name)\" cannot have triggers")
     }
+    try StoredHintEditor(editor).checkCanAddTrigger(to: table)
     var trigger = try define(syntax, on: table)
     var triggers = table.triggers
     if let position = triggers.firstIndex(where: { $0.name === syntax.name }) {
