@@ -1,6 +1,7 @@
 """Tests `filestore.as_of` and `fs_as_of` (Docs/SQL/Reading-the-past.md). security/test_past_rights.py has the rights."""
 
 import base64
+import itertools
 import os
 import random
 import subprocess
@@ -146,6 +147,39 @@ class Reading(OneNode):
             self.sql.execute("update mapped set body = '', added = 8; insert into mapped values (2)")
             self.assertEqual(self.rows(f"select id, length(body), added from fs_as_of(null::mapped, {snapshot})"), [(1, 320000, 7)])
         self.fails("55000", f"select * from fs_as_of(null::young, {snapshot})")
+
+    def test_no_value_escapes_a_constraint_that_its_domain_has_gained(self):
+        # The type of the column, and a value of it that contains -5.
+        shapes = [("d", "-5"), ("outer_d", "-5"), ("d[]", "'{-5}'"), ("pair", "'(1,-5)'"), ("span", "'[-5,1)'")]
+        # What precedes the snapshot, what follows it, and whether the past rows remain valid.
+        changes = [
+            ("", "alter domain d add check (value > 0)", False),
+            ("", "alter domain d set not null", False),
+            ("alter domain d add constraint c check (value > 0) not valid", "alter domain d validate constraint c", False),
+            ("alter domain d add constraint c check (value < 0)", "alter domain d drop constraint c; alter domain d add constraint c check (value > 0)", False),
+            ("", "alter table t add w other; alter domain other set not null", False),
+            ("", "alter domain d add check (value > 0) not valid", True),
+            ("", "alter table t add w other", True),
+            ("alter domain d add constraint c check (value < 0)", "alter domain d rename constraint c to e; comment on domain d is 'x'", True)]
+        for number, ((column, literal), (before, after, is_valid)) in enumerate(itertools.product(shapes, changes)):
+            with self.subTest(column=column, after=after):
+                self.sql.execute(f"""
+                    create schema domains{number}; set search_path = domains{number};
+                    create domain d as int; create domain outer_d as d; create domain other as int;
+                    create type pair as (a int, b d); create type span as range (subtype = d);
+                    create table t (v {column}); insert into t values ({literal}), (null)""")
+                try:
+                    snapshot = self.commit(f"{before}; comment on table t is 'filled'")
+                    self.sql.execute(f"delete from t; {after}")
+                except psycopg.errors.FeatureNotSupported:
+                    # A domain cannot be validated while a column has it within another type.
+                    self.assertNotIn(column, ("d", "outer_d"))
+                    continue
+                undo = f"insert into t select * from fs_as_of(null::t, {snapshot})"
+                if is_valid:
+                    self.assertEqual(self.sql.execute(undo).rowcount, 2)
+                else:
+                    self.fails("55000", undo)
 
     def test_replaced_storage_gives_its_rows_or_an_error(self):
         for number, change in enumerate(["truncate {0}", "alter table {0} alter n type text", "drop table {0}; create table {0} (n int)"]):

@@ -74,7 +74,7 @@ extension CatalogSnapshot {
   }
 
   /// Returns the definition of a composite type or a domain.
-  package func typeDescriptor(_ oid: OID) -> TypeDescriptor? { stored.index[oid]?.typeDescriptor }
+  package func typeDescriptor(_ oid: OID) -> TypeDescriptor? { stored.typeDescriptor(oid) }
 
   /// Returns the composite type that has this OID in `pg_class`.
   package func compositeType(withRelation oid: OID) -> TypeDescriptor? {

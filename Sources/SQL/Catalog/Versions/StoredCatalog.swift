@@ -253,6 +253,8 @@ package final class StoredCatalog: Sendable {
   /// Returns the type that an object defines, which for a table or a view is its row type.
   package func userType(_ oid: OID) -> UserType? { index.userType(oid) }
 
+  package func typeDescriptor(_ oid: OID) -> TypeDescriptor? { index[oid]?.typeDescriptor }
+
   package func database(named name: String) -> DatabaseDescriptor? {
     index.candidates(for: ObjectName(database: name)).lazy.compactMap(\.database).first { $0.name === name }
   }

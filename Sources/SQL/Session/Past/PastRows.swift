@@ -90,6 +90,7 @@ package struct PastRows {
     }
     let user = access.principal(in: try access.policy())
     try PastAccess.checkUnrestricted(past.logicalTable(of: old), for: user, in: database)
+    try checkDomains(of: old, in: past)
     let retention = try node.readRetention()
     let members = Dictionary(([table] + catalog.stored.tables(below: table)).map { ($0.oid, $0) }) { first, _ in first }
     return try ([old] + past.tables(below: old)).filter { !$0.isPartitioned }.map { member in
@@ -107,6 +108,37 @@ package struct PastRows {
       let layout = TableLayout(today, index: today.primaryKey, in: stored)
       return Part(layout: layout, positions: try today.positions(ofColumnsOf: table))
     }
+  }
+
+  /// A value that has a domain's type is not checked again when it is stored. Checking it here would run the code of the domain's owner
+  /// for a mere read. So this throws 55000 if a column is under a constraint today that the past rows did not have to satisfy.
+  private func checkDomains(of old: TableDescriptor, in past: StoredCatalog) throws {
+    for column in table.columns where column.type.hasDomains {
+      let oldTypes: [SQLType] = old.columns.filter { $0.id == column.id }.map { $0.type }
+      let oldDomains: [OID] = oldTypes.definitions.map { $0.oid }
+      for type in [column.type].definitions {
+        guard let domain = catalog.typeDescriptor(type.oid), domain.kind == .domain else { continue }
+        let earlier = oldDomains.contains(domain.oid) ? past.typeDescriptor(domain.oid) : nil
+        guard let constraint = Self.constraint(of: domain, addedSince: earlier) else { continue }
+        throw SQLError(
+          .objectNotInPrerequisiteState, "the past rows of table \"\(table.name)\" may violate domain \(domain.name)",
+          detail: "At that time, \(constraint) did not hold for column \"\(column.name)\".",
+          hint: "SET \(PastSetting.name) shows the table with the domains of that time.")
+      }
+    }
+  }
+
+  /// Describes a validated constraint that an earlier version of the domain lacks. Without one, all constraints count.
+  private static func constraint(of domain: TypeDescriptor, addedSince earlier: TypeDescriptor?) -> String? {
+    if domain.columns[0].isNotNull, earlier?.columns[0].isNotNull != true { return "its NOT NULL constraint" }
+    let known: [CheckDescriptor] = (earlier?.checks ?? []).filter { $0.isValidated }
+    for check in domain.checks where check.isValidated {
+      let version = check.expression.patternVersion
+      guard known.contains(where: { $0.oid == check.oid && $0.expression.patternVersion == version }) else {
+        return "its constraint \"\(check.name)\""
+      }
+    }
+    return nil
   }
 
   private func pastCatalog(at snapshot: Timestamp) throws -> StoredCatalog {
