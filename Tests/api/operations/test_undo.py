@@ -1,7 +1,9 @@
 """Tests the retained history, and `fscluster restore --table` without a backup."""
 
+import itertools
 import json
 import os
+import re
 import subprocess
 import tempfile
 import unittest
@@ -114,6 +116,36 @@ class Restore(Case):
         self.assertRaises(psycopg.errors.CheckViolation, site.sql.execute, "insert into orders (amount) values (-1)")
         self.succeeds(site, "check")
         self.assert_nothing_is_left(site)
+
+    def test_a_function_that_was_replaced_is_restored_too_or_named(self):
+        callers = {
+            "directly": ("", "g({})"),
+            "quoted body": ("create function f(a int) returns int immutable language plpgsql as 'begin return SCHEMA.g(a); end'", "f({})"),
+            "standard body": ("create function f(a int) returns int immutable return g(a)", "f({})"),
+            "default": ("create function f(a int, b int default g(1)) returns int immutable return b", "f({})"),
+            "operator": ("create operator ### (rightarg = int, function = g)", "(### {})")}
+        places = {
+            "index": "create table t (k int); create index on t (({k}))",
+            "check": "create table t (k int check ({k} > 0))",
+            "generated column": "create table t (k int, v int generated always as ({k}) stored)",
+            "domain": "create domain d as int check ({value} > 0); create table t (k d)"}
+        site, outputs = self.site, {}
+        self.addCleanup(site.sql.execute, "reset search_path")
+        for number, (caller, place) in enumerate(itertools.product(callers, places)):
+            schema, (definition, call) = f"replaced{number}", callers[caller]
+            self.addCleanup(site.sql.execute, f"drop schema {schema} cascade")
+            point = site.commit(f"""
+                create schema {schema}; set search_path = {schema};
+                create function g(a int) returns int immutable language sql as 'select a'; {definition.replace("SCHEMA", schema)};
+                {places[place].format(k=call.format("k"), value=call.format("value"))}; insert into t values (1)""")
+            site.sql.execute("drop table t; create or replace function g(a int) returns int immutable language sql as 'select -a'")
+            done = site.run("restore", "--table", "t", "--schema", schema, "--to", point)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            outputs[schema] = (caller, place, f"function {schema}.g has been replaced" in done.stdout + done.stderr)
+        problems = site.run("check").stdout
+        damaged = {schema for schema in outputs if re.search(rf"\b{schema}\b", problems)}
+        self.assertTrue(damaged, problems)
+        self.assertEqual([(caller, place, is_named) for schema, (caller, place, is_named) in outputs.items() if is_named != (schema in damaged)], [])
 
     def test_each_kind_of_change_is_undone_in_a_copy(self):
         changes = {"updated": "update {} set v = 0", "truncated": "truncate {}", "rewritten": "alter table {} alter v type text using 'x'"}

@@ -66,6 +66,7 @@ final class RestoredDefinitions {
     for object in complete {
       try add(stoppingExpiry(of: object, lacksOwner: lacksOwner), isSelected: !unselected.contains(object.oid))
     }
+    warnOfReplacedRoutines()
     for (child, parent) in backup.cutInheritance {
       warnings.append(
         "\(backup.describe(child)) inherited from \(backup.describe(parent)), and only one of them was restored")
@@ -236,6 +237,20 @@ final class RestoredDefinitions {
       for oid in object.definedOIDs.joined() { created[oid] = nil }
     }
     return try complete.count == objects.count ? complete : omittingIncomplete(complete)
+  }
+
+  private func warnOfReplacedRoutines() {
+    var search = ReplacedRoutines(backup, isRestored: { self.created[$0] != nil }) { routine in
+      let schema = self.liveSchema(of: routine)
+      return self.live.routines(named: routine.name).filter { $0.schema == schema }
+    }
+    for table in backup.tables {
+      for routine in search.routines(usedBy: table) {
+        warnings.append(
+          "\(backup.describe(routine)) has been replaced, and an index, a constraint, a generated column or the partition key of "
+            + "\(backup.describe(table)) depends on its results. Run fscluster check before you use the restored table")
+      }
+    }
   }
 
   // MARK: - Objects and their names
