@@ -27,7 +27,7 @@ struct FieldNotation {
       inner = next
       step += 1
     }
-    self.init(binder, name, at: record.location < 0 ? -1 : record.location + step << 32, in: scope)
+    self.init(binder, name, at: inner.location < 0 ? -1 : inner.location + step << 32, in: scope)
   }
 
   /// Returns the field, or else the call. `columns` replaces the fields of a table's row. Throws 42703 or 42809 if there is neither.
@@ -73,10 +73,13 @@ struct FieldNotation {
 }
 
 extension Syntax.Expression {
-  /// The value of which this expression selects a field or an element.
+  /// The value of which this expression selects a field or an element. The parser gives `int '1'` and `x AT LOCAL` no location, so
+  /// those count as steps after their operands.
   fileprivate var container: Syntax.Expression? {
     switch kind {
     case .field(let inner, _), .subscripts(let inner, _): inner
+    case .cast(let inner, _) where location < 0: inner
+    case .call(let call) where location < 0: call.arguments.first
     default: nil
     }
   }

@@ -56,3 +56,19 @@ select * from v order by a
 > 5|2|4
 drop function twice
 > ERROR 2BP01
+-- The parser gives some forms no location, by which a definition would find the function
+create function kind(anyelement) returns text immutable language sql as 'select pg_typeof($1)::text'
+> CREATE FUNCTION
+create view forms as select (int '1').renamed.kind as a, (N'a').kind as b, (interval '1' day).kind as c, (json '1').kind as d, ((date '2000-01-01').kind::name).kind as e
+> CREATE VIEW
+create function in_body() returns int immutable return (int '1').renamed
+> CREATE FUNCTION
+create table computed (a int, b text generated always as ((int '2').kind || a::text) stored)
+> CREATE TABLE
+alter function renamed rename to again
+> ALTER FUNCTION
+insert into computed values (1) returning b, in_body()
+> integer1|2
+> INSERT 0 1
+select * from forms
+> integer|character|interval|json|name

@@ -82,6 +82,10 @@ select generate_series(timestamptz '2024-03-09 12:00Z', '2024-03-11 12:00Z', '1 
 > 2024-03-09 13:00:00+01
 > 2024-03-10 12:00:00+01
 > 2024-03-11 12:00:00+01
+create function elapsed(timestamp) returns interval language sql return $1 - '2024-01-01'
+> CREATE FUNCTION
+select (timestamptz '2024-01-02 00:00Z' at local).elapsed is null
+> f
 create view local_time as select timestamptz '2024-01-01 00:00Z' at local as t
 > CREATE VIEW
 select pg_get_viewdef('local_time') like '%AT LOCAL%'
