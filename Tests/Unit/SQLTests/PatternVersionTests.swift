@@ -68,6 +68,31 @@ import Testing
     #expect(ids(where: "\(condition) and id > 1 and length(s) = 2") == ["6"])
   }
 
+  @Test func whiteSpaceMakesAStepOfAPathNoIndexAsInTheEntriesOfOldIndexes() {
+    let query = #"select '[1,2]'::jsonb #> '{" 1"}', '[1,2]'::json #> '{" 1"}'"#
+    #expect(node.run(query) == ["NULL|NULL"])
+    upgrade(after: "select")
+    #expect(node.run(query) == ["NULL|NULL"])
+  }
+
+  /// Each expression is 1 in release 1.2, and something else from cluster version 4.
+  @Test(arguments: [
+    ("create extension citext", #"('A'::citext <> 'a' collate "C")::int"#),
+    ("create function hashint4(int) returns int immutable language sql as 'select 1'", "hashint4(7)"),
+    ("create type point as (x int, y int)", "(jsonb_typeof(to_jsonb('(1,2)'::point)) = 'object')::int"),
+  ])
+  func anOldIndexKeepsTheMeaningOfItsFunction(definition: String, expression: String) {
+    let function =
+      "create function f(s text) returns int immutable language plpgsql as $$ begin return \(expression); end $$"
+    upgrade(after: "\(definition); \(function); create unique index old_key on t ((f(s) + id))")
+    #expect(ids(where: "f(s) + id = 2").contains("1") == false)
+    #expect(!usesIndex("f(s) + id = 2"))
+    #expect(!fails("delete from t; insert into t values (1, 'a')"))
+    #expect(listed == ["index|public.old_key"])
+    convertAll()
+    #expect(usesIndex("f(s) + id = 2"))
+  }
+
   @Test(arguments: [
     "reindex index old_key", "reindex index concurrently old_key", "reindex table t",
     "alter table t alter id type numeric",

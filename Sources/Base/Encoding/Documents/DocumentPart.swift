@@ -128,12 +128,11 @@
     return try element(index)
   }
 
-  /// Reads a step of a path as an index of 32 bits. As in C's `strtol`, white space and a sign may precede the digits.
+  /// Reads a step of a path as an index of 32 bits. A sign may precede the digits. PostgreSQL also skips white space there, but the
+  /// indexes that earlier releases have built depend on this result (Docs/Decisions/0394).
   package static func arrayIndex(_ step: UnsafeRawBufferPointer) -> Int? {
-    var start = 0
-    while start < step.count, step[start] == 0x20 || step[start] &- 9 < 5 { start += 1 }
-    if start + 1 < step.count, step[start] == UInt8(ascii: "+"), step[start + 1] != UInt8(ascii: "-") { start += 1 }
-    guard let index = Int64(decimal: step.rest(start)), Int32(exactly: index) != nil else { return nil }
+    let hasPlus = step.count > 1 && step[0] == UInt8(ascii: "+") && step[1] != UInt8(ascii: "-")
+    guard let index = Int64(decimal: step.rest(hasPlus ? 1 : 0)), Int32(exactly: index) != nil else { return nil }
     return Int(index)
   }
 

@@ -20,7 +20,8 @@ struct OldPatternObject: Decodable {
     let command = isPrintable ? "`\(statement)`" : "the statement that `SELECT * FROM fs_old_patterns()` returns for it"
     return Finding(
       kind: .oldPatterns, nodes: [],
-      cause: "The \(kind) \(object) in the database \(database) still uses the regular expressions of release 1.2.",
+      cause:
+        "The \(kind) \(object) in the database \(database) still uses the regular expressions or other rules of release 1.2.",
       remedy: "To convert it, connect to that database as the role \(owner), and run \(command).")
   }
 

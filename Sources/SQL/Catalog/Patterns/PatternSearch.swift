@@ -1,12 +1,15 @@
 import FSSQLSyntax
 import FSSQLTypes
 
-/// Decides whether a routine may match a regular expression, by itself or through anything that it uses (Docs/Decisions/0381).
+/// Decides whether a routine may match a regular expression, by itself or through anything that it uses (Docs/Decisions/0381). A
+/// construct that release 1.2 has bound in another way counts as a match too (Docs/Decisions/0394).
 ///
 /// The catalog has no dependencies for a quoted body, so each of its names counts as that of a routine or a relation in any schema. The
 /// answer is false only if that is certain.
 package struct PatternSearch {
   private let catalog: CatalogSnapshot
+  /// The built-in functions that release 1.2 lacks. Never iterated.
+  private let newFunctions: Set<String>
   private var waiting: [OID] = []
   /// Never iterated.
   private var seen: Set<OID> = []
@@ -20,17 +23,22 @@ package struct PatternSearch {
   private static let impliedOperators: Set<String> = ["=", "<>", "<", "<=", ">", ">=", "~~", "~~*", "!~~", "!~~*"]
 
   /// A user's routine is examined once for each version of the catalog, so the answer follows a replacement of any function.
-  package static func mayMatch(_ routine: RoutineDescriptor, in catalog: CatalogSnapshot) -> Bool {
+  package static func mayMatch(_ routine: RoutineDescriptor, in catalog: CatalogSnapshot, newFunctions: Set<String>)
+    -> Bool
+  {
     guard routine.language != .c, routine.oid >= 16_384 else { return mayMatch(builtIn: routine) }
     let oid = routine.oid
     if let known = catalog.stored.matchingRoutines.withLock({ $0[oid] }) { return known }
-    var search = PatternSearch(catalog: catalog)
+    var search = PatternSearch(catalog: catalog, newFunctions: newFunctions)
     let result = search.findsMatch(from: oid)
     catalog.stored.matchingRoutines.withLock { $0[oid] = result }
     return result
   }
 
-  private init(catalog: CatalogSnapshot) { self.catalog = catalog }
+  private init(catalog: CatalogSnapshot, newFunctions: Set<String>) {
+    self.catalog = catalog
+    self.newFunctions = newFunctions
+  }
 
   private static func mayMatch(builtIn routine: RoutineDescriptor) -> Bool {
     // The extension `citext` implements two more functions with patterns.
@@ -79,6 +87,8 @@ package struct PatternSearch {
     guard let words = Self.words(of: text) else { return true }
     for (position, word) in words.enumerated() {
       if Self.isSuspect(word) || word == "substring" && !Self.takesPosition(words[(position + 1)...]) { return true }
+      if word == "collate", words[..<position].last(where: { $0 != ")" }) == "'" { return true }
+      if hasNewNamesake(word) { return true }
       waiting += catalog.routines(named: word).map { $0.oid } + catalog.relations(named: word).map { $0.identity.oid }
     }
     for addOn in catalog.operatorsAndCasts
@@ -86,6 +96,15 @@ package struct PatternSearch {
       waiting.append(addOn.oid)
     }
     return false
+  }
+
+  /// Whether a user's function or type has this name, and a built-in one that release 1.2 lacks has it too.
+  private func hasNewNamesake(_ word: String) -> Bool {
+    if newFunctions.contains(word), !catalog.routines(named: word).isEmpty { return true }
+    guard let type = SQLType(name: word), (type.element ?? type).isPlanar else { return false }
+    // The default schema is not stored until it is changed.
+    let schemas: [OID] = [OID.publicSchema] + catalog.stored.schemas.map { $0.oid }
+    return schemas.contains { catalog.type(named: word, in: $0)?.dependency != nil }
   }
 
   /// Returns the tokens of a text, with names in their stored form and every string constant as `'`. Returns nil if the text is

@@ -124,9 +124,25 @@ extension Binder {
   }
 
   /// The built-in functions that release 1.2 lacks. The tests of the upgrade compare the functions of both releases.
-  private static let functionsOfFourthVersion: Set<String> = Set(
-    ["fs_as_of", "fs_last_commit", "fs_old_patterns", "fs_snapshot_at", "pg_ls_tmpdir"] + HashFunctions.names
-      + ["relation", "attribute", "extended"].flatMap { ["pg_restore_\($0)_stats", "pg_clear_\($0)_stats"] })
+  static let functionsOfFourthVersion: Set<String> = {
+    var names: [String] = ["fs_as_of", "fs_last_commit", "fs_old_patterns", "fs_snapshot_at", "pg_ls_tmpdir"]
+    names += ["ishorizontal", "isvertical", "npoints", "point", "point_send", "poly_send"]
+    for kind in ["relation", "attribute", "extended"] {
+      names += ["pg_restore_\(kind)_stats", "pg_clear_\(kind)_stats"]
+    }
+    return Set(names + HashFunctions.names)
+  }()
+
+  /// Whether text means what it did in release 1.2: at cluster version 3, and within the routines that an unconverted index or constraint
+  /// calls (Docs/Decisions/0394). `PatternSearch` must recognize each construct whose meaning depends on this.
+  var keepsThirdVersion: Bool { context.patternVersion == .pcre2 }
+
+  /// Returns the built-in type that a name means. In release 1.2, `point` and `polygon` could only be a user's types.
+  func builtInType(named name: Syntax.Name) throws -> SQLType? {
+    guard name.schema ?? "pg_catalog" == "pg_catalog", let type = SQLType(name: name.name) else { return nil }
+    guard (type.element ?? type).isPlanar, name.schema == nil, !isInDefinition, keepsThirdVersion else { return type }
+    return try names.findType(name)?.dependency == nil ? type : nil
+  }
 
   /// The system tables that release 1.2 lacks.
   private static let tablesOfFourthVersion: Set<String> = [
@@ -280,7 +296,7 @@ extension Binder {
   func baseType(_ name: Syntax.Name) throws -> SQLType? {
     // A later release may have a built-in type with the name of the user's.
     if let reference = storedReference(at: name.location) { return names.catalog.type(of: reference) }
-    if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) {
+    if let builtIn = try builtInType(named: name) {
       try checkCanUse(builtIn)
       return builtIn
     }

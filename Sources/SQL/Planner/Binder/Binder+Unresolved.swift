@@ -58,7 +58,7 @@ extension Binder {
     -> Expression?
   {
     let name = syntax.name
-    let builtIn = name.schema ?? "pg_catalog" == "pg_catalog" ? SQLType(name: name.name) : nil
+    let builtIn = try builtInType(named: name)
     // A definition keeps the routine that it has called so far.
     guard routines.isEmpty ? builtIn != nil : !isInDefinition, !argument.type.isRow, !followsPreviousRelease else {
       return nil
@@ -79,13 +79,12 @@ extension Binder {
   /// Binds `name(argument)` if the function table has no such signature: a cast to the type of that name, or the field of a
   /// record. Returns nil if it is neither.
   func castOrField(named name: Syntax.Name, of argument: Expression) throws -> Expression? {
-    let isInSystemSchema = name.schema ?? "pg_catalog" == "pg_catalog"
     if name.schema == nil, argument.type.isRow,
       position(ofField: name.name, in: argument.recordFields, of: argument.type) != nil
     {
       return try field(named: name.name, of: argument)
     }
-    if isInSystemSchema, let type = SQLType(name: name.name), type.category != .pseudo {
+    if let type = try builtInType(named: name), type.category != .pseudo {
       try checkCanUse(type)
       // PostgreSQL converts a record to a string only with the syntax of a cast.
       return argument.type.isRow && !isLenient ? nil : try coerce(argument, to: type, in: .explicit)

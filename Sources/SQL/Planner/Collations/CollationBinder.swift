@@ -49,7 +49,7 @@ package struct CollationBinder {
   /// would select the operator of `text`, which compares case and trailing spaces.
   func bind(_ syntax: Syntax.Expression, comparedWith other: Expression, in scope: Scope) throws -> Expression {
     guard let (literal, name) = syntax.collatedLiteral, case let type = other.type.base,
-      type == .citext || type == .bpchar, !binder.followsPreviousRelease
+      type == .citext || type == .bpchar, !binder.followsPreviousRelease, !binder.keepsThirdVersion
     else { return try binder.bind(syntax, in: scope) }
     let value = try binder.bind(literal, in: scope)
     let typed = value.type == .unknown ? try binder.coerce(value, to: type) : nil

@@ -67,7 +67,8 @@ struct PatternPinner {
   /// Whether this node itself may match a regular expression.
   private func mayMatch(_ node: Expression) -> Bool {
     if let routine = node.appliedFunction?.definition as? BoundRoutine {
-      return PatternSearch.mayMatch(routine.declared, in: binder.resolver.catalog)
+      return PatternSearch.mayMatch(
+        routine.declared, in: binder.resolver.catalog, newFunctions: Binder.functionsOfFourthVersion)
     }
     guard Self.takesPattern(node) else { return false }
     let paths = node.arguments.filter { $0.type == .jsonpath }

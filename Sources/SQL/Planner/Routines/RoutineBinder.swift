@@ -70,7 +70,10 @@ struct RoutineBinder {
     var resolver = CallResolver(
       syntax, arguments: arguments.map { $0.type }, includesOutputs: kind == .procedure, searchPath: path)
     let isPinned = binder.isInDefinition && !routines.isEmpty
-    if !isPinned, path.contains(SchemaDescriptor.system.oid) {
+    let hidesBuiltIns =
+      !routines.isEmpty && syntax.isPositional && binder.keepsThirdVersion
+      && Binder.functionsOfFourthVersion.contains(syntax.name.name)
+    if !isPinned, !hidesBuiltIns, path.contains(SchemaDescriptor.system.oid) {
       resolver.addBuiltIns(of: binder.context.functions, hasRoutines: !routines.isEmpty)
     }
     for routine in routines {
