@@ -47,7 +47,7 @@ enum BoundedFunctions {
     switch name {
     // The other signatures take a regular expression.
     case "substring": parameters.contains(.int4)
-    case "point": true
+    case "point", CheckedComparisons.isDistinctName: true
     case _ where (parameters.first == .point || parameters.first == .cube) && name.utf8.allSatisfy(\.isPunctuation):
       true
     case "&&":

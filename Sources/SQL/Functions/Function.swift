@@ -46,7 +46,8 @@ import FSVectors
   package let result: SQLType
   package let traits: Traits
   package let body: Body
-  /// Set for the six comparison operators. Points have a `<>` that is none of them, because it has a tolerance.
+  /// Set for the six comparison operators. Points have a `<>` that is none of them, because it has a tolerance. Nor are the
+  /// `CheckedComparisons`, which take any type and can fail.
   package let comparison: Comparison?
   /// Set for the signatures of rare types, which are candidates only if an argument has the first parameter's type.
   package let needsTypedArgument: Bool
@@ -93,7 +94,7 @@ import FSVectors
     self.isNew = isNew
     self.recordFields = recordFields
     self.unchecked = unchecked
-    comparison = parameters.first == .point ? nil : Comparison(rawValue: name)
+    comparison = parameters.first == .point || parameters.first == .any ? nil : Comparison(rawValue: name)
     self.patternPin = patternPin
     needsSpecialArgument = SpecialScalarFunctions.isHidden(name, parameters)
     needsTypedArgument = parameters.first == .citext || Comparison(rawValue: name) != nil && parameters[0].isTextSearch
@@ -148,7 +149,9 @@ import FSVectors
       patternPin: PatternPin(version, isForeign: isForeign, original: self))
   }
 
-  package var isOperator: Bool { name.utf8.first.map { !$0.isLetter && !$0.is("_") } ?? false }
+  package var isOperator: Bool {
+    name.utf8.first.map { !$0.isLetter && !$0.is("_") } == true || self === CheckedComparisons.isDistinct
+  }
   package var returnsSet: Bool { if case .rows = body { true } else { false } }
   package var fields: [Field] { if case .rows(let fields, _) = body { fields } else { recordFields } }
 

@@ -44,6 +44,23 @@ import Testing
     #expect(node.run("create view v as select 'today' in (day, label) from t") == ["ERROR 0A000"])
   }
 
+  /// Release 1.2 could not bind these definitions.
+  @Test func aStoredComparisonOfRowsWithoutAnEqualityWaitsForVersion4() {
+    let upgraded = MemoryNode(isFinalized: false)
+    upgraded.run("create type item as (id int, doc json); create table t (a item, b item, c json[])")
+    upgraded.run("create function pass() returns trigger language plpgsql as 'begin return new; end'")
+    let statements = [
+      "create trigger g after update on t for each row when (old.* is distinct from new.*) execute function pass()",
+      "alter table t add check (a <> b)", "alter table t add check (a is distinct from null)",
+      "create view v as select c = c as is_equal from t",
+    ]
+    for statement in statements { #expect(upgraded.run(statement) == ["ERROR 55000"], "\(statement)") }
+    #expect(upgraded.run("select count(*) from t where a = b") == ["0"])
+    upgraded.raiseClusterVersion(to: .fourth)
+    let tags: [String] = upgraded.run(statements).flatMap { $0 }
+    #expect(tags == ["CREATE TRIGGER", "ALTER TABLE", "ALTER TABLE", "CREATE VIEW"])
+  }
+
   @Test func aFieldOfAConstantKeepsItsType() {
     node.run("create type pair as (a int, b int); create function f() returns text return '(1,2)'::pair::text")
     #expect(node.run("alter type pair alter attribute a type real") == ["ERROR 0A000"])

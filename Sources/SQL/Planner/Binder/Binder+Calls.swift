@@ -38,7 +38,8 @@ extension Binder {
     if function.traits.contains(.runsStatements) { noteRoutine(.stable) }
     if function.traits.contains([.runsStatements, .volatile]) { noteRoutine(.volatile) }
     let (parameters, result) = try candidates[0].concreteTypes(types)
-    if function.comparison != nil || name == "min" || name == "max", !parameters[0].isComparable {
+    let comparesScalars: Bool = function.comparison != nil && function.parameters[0] != .anyArray
+    if comparesScalars || name == "min" || name == "max", !parameters[0].isComparable {
       throw SQLError.noOperator("a comparison", for: parameters[0])
     }
     var converted = try zip(arguments, parameters).map { $1 == .unknown ? $0 : try coerce($0, to: $1) ?? $0 }
@@ -49,6 +50,11 @@ extension Binder {
         converted[position].collation == nil, candidates[0].parameters[position] != .any
       else { continue }
       converted[position] = operand
+    }
+    if let comparison = function.comparison, comparisonCanFail(converted[0], converted[1]) {
+      let checked = CheckedComparisons.function(for: comparison)
+      if activeRecorder != nil { try checkCanStore(callOf: checked) }
+      return Expression(.call(checked), converted, type: .bool)
     }
     if function.needsSpecialArgument, let adapted = try SystemColumnBinder(self).adapt(function, converted) {
       return adapted

@@ -182,23 +182,14 @@ extension Binder {
     try query(of: view, depth: 0).outputs.map { try resolvingUnknown($0.value).type } == view.columns.map { $0.type }
   }
 
-  /// A composite value is compared as a whole, so nothing converts its fields. Throws 42804 or 42883.
-  func checkComparison(of left: Expression, with right: Expression) throws {
-    guard !isLenient, left.type.isComposite || right.type.isComposite, left.type.isRow, right.type.isRow else { return }
-    _ = try comparable(left)
-    let fields = [left.recordFields, right.recordFields]
-    guard !fields[0].isEmpty, !fields[1].isEmpty else { return }
-    guard fields[0].count == fields[1].count else {
-      throw SQLError(.datatypeMismatch, "cannot compare record types with different numbers of columns")
-    }
-    for position in fields[0].indices {
-      let types: [SQLType] = fields.map { $0[position].type == .unknown ? .text : $0[position].type }
-      guard types[0] != types[1], !types[0].isRow || !types[1].isRow else { continue }
-      throw SQLError(
-        .datatypeMismatch,
-        "cannot compare dissimilar column types \(types[0].displayName) and \(types[1].displayName) at record column \(position + 1)"
-      )
-    }
+  /// Whether two operands need one of the `CheckedComparisons`. A composite value is compared as a whole, so nothing converts its fields.
+  func comparisonCanFail(_ left: Expression, _ right: Expression) -> Bool {
+    guard left.type.isComposite || right.type.isComposite else { return !left.type.isComparable }
+    guard !followsPreviousRelease else { return false }
+    guard left.type.isComparable, right.type.isComparable else { return true }
+    let own = left.recordFields
+    let other = right.recordFields
+    return !own.isEmpty && !other.isEmpty && !own.elementsEqual(other, by: CheckedComparisons.areSimilar)
   }
 
   /// Gives a call of `json_to_record` or a similar function the fields of a column definition list. Returns any other call unchanged.
@@ -213,6 +204,13 @@ extension Binder {
 extension Expression {
   /// Whether this is a row constructor that has not been given a composite type.
   var isAnonymousRow: Bool { operation == .row && type == .record }
+
+  /// The condition `IS DISTINCT FROM NULL`, in a form whose text can be bound again even if the type has no equality.
+  var distinctFromNull: Expression {
+    guard type.isComparable || type.isRow else { return Expression(.isNull(isNegated: true), [self], type: .bool) }
+    let test: Operation = type.isComparable ? .isDistinct : .call(CheckedComparisons.isDistinct)
+    return Expression(test, [self, Expression(.null, type: type)], type: .bool)
+  }
 
   /// The collation that a domain or an attribute declares for this value.
   var declaredCollation: Collation? {

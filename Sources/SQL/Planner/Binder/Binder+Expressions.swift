@@ -271,13 +271,7 @@ extension Binder {
   func operation(_ symbol: String, _ operands: [Expression]) throws -> Expression {
     try StackGuard.check()
     let operators = UserOperators(self)
-    guard let pairs = try fieldPairs(operands) else {
-      let result = try operators.apply(symbol, operands)
-      if result.function?.comparison != nil, operands[0].type.definition != nil || operands[1].type.definition != nil {
-        try checkComparison(of: operands[0], with: operands[1])
-      }
-      return result
-    }
+    guard let pairs = try fieldPairs(operands) else { return try operators.apply(symbol, operands) }
     func compare(_ symbol: String, _ pair: [Expression]) throws -> Expression {
       try require(operators.apply(symbol, pair), toBe: .bool, in: "a row comparison")
     }
@@ -327,18 +321,18 @@ extension Binder {
     if let other = [(left, right), (right, left)].first(where: {
       $0.0.type == .unknown && $0.0.constant?.isNull == true
     })?.1 {
-      return Expression(.isDistinct, [other, Expression(.null, type: other.type)], type: .bool)
+      return other.distinctFromNull
     }
     if let pairs = try fieldPairs([left, right]) { return .any(try pairs.map { try isDistinct($0[0], $0[1]) }) }
     let test = try equality(left, right, in: "IS DISTINCT FROM")
     guard test.routine != nil else {
-      try checkComparison(of: left, with: right)
-      return Expression(.isDistinct, test.arguments, type: .bool)
+      let isChecked = test.function.map(CheckedComparisons.contains) == true
+      return Expression(isChecked ? .call(CheckedComparisons.isDistinct) : .isDistinct, test.arguments, type: .bool)
     }
     // A user's operator decides unless an operand is null.
     let present = test.arguments.map { (value: Expression) -> Expression in
       guard value.type.isRow else { return Expression(.isNull(isNegated: true), [value], type: .bool) }
-      return Expression(.isDistinct, [value, Expression(.null, type: value.type)], type: .bool)
+      return value.distinctFromNull
     }
     return Expression(.conditional, [.all(present), Expression(.not, [test], type: .bool), .any(present)], type: .bool)
   }

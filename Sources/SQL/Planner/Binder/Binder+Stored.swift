@@ -152,6 +152,9 @@ extension Binder {
   /// Throws 55000 if a node of the previous release could not read a definition with this call.
   func checkCanStore(callOf function: Function) throws {
     for type in function.parameters + [function.result] { try checkCanUse(type) }
+    if CheckedComparisons.contains(function) {
+      try context.require(.fourth, for: "a definition that compares records or arrays whose parts cannot be compared")
+    }
     guard function.definition == nil, Self.functionsOfFourthVersion.contains(function.name) else { return }
     try context.require(.fourth, for: "the function \(function.name) in a definition")
   }

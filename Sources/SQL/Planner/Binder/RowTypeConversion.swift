@@ -49,7 +49,6 @@ struct RowTypeConversion {
     }
     var row = Expression(.row, positions.map { binder.field(at: $0, of: value) }, type: type)
     row.fields = wanted
-    let isPresent = Expression(.isDistinct, [value, Expression(.null, type: value.type)], type: .bool)
-    return Expression(.conditional, [isPresent, row, Expression(.null, type: type)], type: type)
+    return Expression(.conditional, [value.distinctFromNull, row, Expression(.null, type: type)], type: type)
   }
 }
