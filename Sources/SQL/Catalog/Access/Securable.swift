@@ -256,6 +256,16 @@ package struct AccessList: Codable, Equatable, Sendable {
     return items != before
   }
 
+  /// Whether `grantor` would lose a grant option of the item if the item's grantee lost its own. As in PostgreSQL, only the grants on
+  /// the item's column count, and not those on the whole table.
+  package func isCircular(_ item: Item, grantor: Principal) -> Bool {
+    var others = self
+    others.items.removeAll { $0.column != item.column || $0.grantee == item.grantee }
+    others.removeAbandoned()
+    let options = Privileges(others.items.filter { grantor.inherits($0.grantee) }.map(\.grantable))
+    return !options.isSuperset(of: item.grantable)
+  }
+
   /// Returns what each role can grant. An option on the whole object includes its columns.
   private func grantOptions(on column: UInt16?) -> [String: Privileges] {
     var options = [owner: kind.laterPrivileges]

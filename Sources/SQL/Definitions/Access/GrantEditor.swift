@@ -110,6 +110,11 @@ struct GrantEditor {
         if !grant.isGrant, item.grantee == list.owner {
           for shown in list.shownItems(on: nil, in: session.postgresVersion) { list.add(shown) }
         }
+        if grant.isGrant, grant.concernsOption, item.grantor != editor.policy.owner(of: object),
+          list.isCircular(item, grantor: Principal(item.grantor, in: editor.policy))
+        {
+          throw SQLError(.invalidGrantOperation, "grant options cannot be granted back to your own grantor")
+        }
         if grant.isGrant { list.add(item) } else { list.remove(item, onlyOption: grant.concernsOption) }
       }
       if !grant.isGrant, list.removeAbandoned(), !grant.cascades {
