@@ -330,9 +330,7 @@ struct ColumnEditor {
   func addSequence(to position: Int, of table: inout TableDescriptor, identity: Syntax.Identity?) throws {
     let column = table.columns[position]
     let options = identity?.options ?? []
-    guard column.type.isInteger, !column.type.isDomain else {
-      throw SQLError.invalidParameter("identity column type must be smallint, integer, or bigint")
-    }
+    try column.type.checkCanBeCounted(as: "identity column")
     let given = try options.filter { $0.name == "sequence_name" }.map { try Parser.name($0.values) }
     guard given.count <= 1 else { throw SQLError(.syntaxError, "conflicting or redundant options") }
     guard given.allSatisfy({ $0.schema == nil || $0.schema === editor.names.catalog.schema(table.schema)?.name }) else {

@@ -70,6 +70,9 @@ struct ColumnTypeEditor {
     let retyping = try retyping(old, by: changes)
     var table = retyping.table
     let changed = retyping.changed
+    for position in changed where table.columns[position].identity != nil {
+      try table.columns[position].type.checkCanBeCounted(as: "identity column")
+    }
     let keepsOrder = old.allIndexes.elementsEqual(table.allIndexes) {
       $0.columns.map(\.collator) == $1.columns.map(\.collator)
     }

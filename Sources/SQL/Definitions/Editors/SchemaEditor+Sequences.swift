@@ -72,9 +72,7 @@ extension SchemaEditor {
     if let name = given["as"]?.first {
       let type = try Binder(statement, names: names).resolve(Syntax.TypeName(name: Syntax.Name(name: name)))
         .type
-      guard type.isInteger else {
-        throw SQLError.invalidParameter("sequence type must be smallint, integer, or bigint")
-      }
+      try type.checkCanBeCounted(as: "sequence")
       sequence.type = type
     }
     let top = limit(sequence.type)
@@ -134,5 +132,14 @@ extension CatalogSnapshot {
     sequence.column.flatMap { table($0.table) }?.columns.contains {
       $0.identity != nil && $0.defaultValue?.objects == [sequence.oid]
     } ?? false
+  }
+}
+
+extension SQLType {
+  /// Throws 22023 unless a sequence can have this type. `use` is the subject of the message.
+  func checkCanBeCounted(as use: String) throws {
+    guard isInteger, !isDomain else {
+      throw SQLError.invalidParameter("\(use) type must be smallint, integer, or bigint")
+    }
   }
 }
