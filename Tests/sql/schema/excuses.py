@@ -238,21 +238,29 @@ def order_in_which_a_new_column_is_numbered(difference):
 @rule(Remedy.END)
 def order_in_which_a_statement_numbers_rows(difference):
     """MERGE, UPDATE and the actions of foreign keys take the values of a sequence in the order of their plan."""
-    if difference.aspect not in ("rows", "traces", "slot", "table contents") or not difference.history_has("serial|identity|nextval"):
+    takes_values = difference.history_has("serial|identity|nextval") and difference.history_has("^merge|= default|(update|delete) set default")
+    return takes_values and has_exchanged_numbers(difference)
+
+
+@rule(Remedy.END)
+def order_in_which_hidden_rows_are_numbered(difference):
+    """A sequence numbers the rows for a new column in the order of the scan, and a policy can hide them from the query that follows."""
+    hidden = r"alter table (?:only )?(\S+) [^\n]*(?<!no) force row level security.*alter table (only )?\1 add column [^\n]*(serial|identity|nextval)"
+    return re.search(hidden, "\n".join(difference.history), re.DOTALL) and has_exchanged_numbers(difference)
+
+
+def has_exchanged_numbers(difference):
+    """Returns whether the rows or changes of both servers have the same numbers in each place, and are equal apart from those."""
+    if difference.aspect not in ("rows", "traces", "slot", "table contents"):
         return False
     ours, theirs = ([str(item) for item in getattr(side, "rows", side)] for side in (difference.ours, difference.theirs))
-    return has_exchanged_numbers(ours, theirs) and difference.history_has("^merge|= default|(update|delete) set default")
-
-
-def has_exchanged_numbers(ours, theirs):
-    """Returns whether two lists of texts have the same numbers in each place, and are equal apart from those."""
     number = r"(?<![\w.])-?\d+(?:\.\d+)?"
 
     def shapes(texts):
         return collections.Counter(re.sub(number, "#", text) for text in texts)
 
     def places(texts):
-        return collections.Counter(place for text in texts for place in enumerate(re.findall(number, text)))
+        return collections.Counter(place for text in texts for place in enumerate(re.findall(rf"{number}|\b(?:None|null)\b", text)))
 
     return shapes(ours) == shapes(theirs) and places(ours) == places(theirs)
 
@@ -422,10 +430,15 @@ def inherited_check_whose_column_the_parent_has_dropped(difference):
 
 @rule(Remedy.END)
 def incomplete_index_after_a_change_of_a_type(difference):
-    """PostgreSQL creates the indexes of the column again, without their ONLY, and so gives them to all partitions."""
-    if difference.symptom() != "catalog of relations, missing object" or difference.theirs[0][1] not in "iI" or difference.theirs[0][3] != "t":
+    """PostgreSQL creates the indexes of the column again, without their ONLY, and so gives them to all partitions (Docs/SQL/Partitioning.md)."""
+    if difference.symptom() != "catalog of relations, missing object" or difference.theirs[0][1] not in "iI":
         return False
-    return re.search(r"(index \w+ on only |alter table only [^\n]*(unique|primary key)).*alter column \w+ type", "\n".join(difference.history), re.DOTALL)
+    name, _, _, is_partition, *_ = difference.theirs[0]
+    steps_in_order = r"(index (\w+ )?on only |alter table only [^\n]*(unique|primary key)).*alter column \w+ type"
+    if is_partition != "t":
+        # The generated name of the index begins with that of its table.
+        steps_in_order += rf".* detach partition (\w+\.)?{name.split('.')[-1].split('_')[0]}\b"
+    return re.search(steps_in_order, "\n".join(difference.history), re.DOTALL)
 
 
 @rule(Remedy.END)
@@ -710,8 +723,33 @@ def deferrable_key_without_triggers(difference):
 
 @rule(Remedy.OMIT_STEP)
 def domain_in_a_literal(difference):
-    """PostgreSQL checks the elements and fields of a literal when it parses them, and FileStore when it uses the value (Docs/SQL.md)."""
+    """PostgreSQL checks the elements and fields of a literal when it parses them, and FileStore when it uses the value (Docs/SQL/Types.md)."""
+    if difference.states[1:] == ("23502",) and difference.theirs.message.startswith("domain "):
+        # Only the parser's errors have a position.
+        has_stored_nothing = difference.ours.state is not None or not re.match(r"(INSERT 0|UPDATE|MERGE) [1-9]", difference.ours.tag)
+        return difference.theirs.position is not None and has_stored_nothing and difference.step_has(r"'[{(].*[)}]'")
     return difference.states[1:] == ("23514",) and "value for domain" in difference.theirs.message and difference.step_has(r"'[{(].*[)}]'")
+
+
+@rule(Remedy.OMIT_STEP)
+def prepared_literal_of_a_changed_type(difference):
+    """A prepared statement reads its literals again after a type has gained or lost a field. PostgreSQL waits for another reason (Docs/SQL/Types.md)."""
+    name = re.match(r"execute (\w+)", difference.step)
+    literal = difference.states[:1] == ("22P02",) and re.fullmatch('malformed record literal: "(.*)"', difference.ours.message)
+    if not name or not literal:
+        return False
+    prepared = [place for place, step in enumerate(difference.history) if step.startswith(f"prepare {name[1]} ") and literal[1] in step]
+    change = r"alter (type|table) .* (add|drop) (attribute|column)|drop .* cascade"
+    return bool(prepared) and any(re.match(change, step) for step in difference.history[prepared[-1]:])
+
+
+@rule(Remedy.OMIT_STEP)
+def cascade_to_a_column_with_pending_events(difference):
+    """A pending event has its rows with all their columns, so a cascade cannot drop one. PostgreSQL checks only ALTER TABLE (Docs/SQL/Triggers.md)."""
+    if difference.states != ("55006", None) or not re.match("cannot ALTER TABLE .* pending trigger events", difference.ours.message):
+        return False
+    has_written = difference.transaction_has(r"\b(insert|update|delete|merge|copy|execute|call|fn\d)\b")
+    return difference.step_has("^drop .* cascade") and has_written and difference.history_has("^create constraint trigger .*defer")
 
 
 @rule(Remedy.OMIT_STEP)
