@@ -100,6 +100,18 @@ private struct EdgeVisitor {
       add(.publishedTable(member.oid), onColumns: member.usedColumns)
     }
     if let id = table.expiryColumn { add(.parameter(TableDescriptor.expiryParameter), on: .column(id, of: object)) }
+    if let mark = table.rewrite { add(mark) }
+  }
+
+  /// The other destinations and successors have the same columns, checks and indexes as the first.
+  private func add(_ mark: PendingRewrite) {
+    for case let model? in [mark.target?.destinations.first?.table, mark.outcome?.successors.first] {
+      CatalogEntry.table(model).forEachDependency { dependency in
+        guard dependency.dependent.part.shapesStoredRows, case .object = dependency.referent else { return }
+        add(.rewrite, on: dependency.referent)
+      }
+    }
+    for conversion in mark.target?.conversions ?? [] { add(.rewrite, onObjects: conversion.value.objects) }
   }
 
   private func addHierarchy(of table: TableDescriptor) {
@@ -167,5 +179,18 @@ private struct EdgeVisitor {
     add(.statistics, on: .object(statistics.table), .automatic)
     add(.statistics, onColumns: statistics.usedColumns, of: statistics.table, .automatic)
     add(.statistics, onObjects: statistics.usedObjects)
+  }
+}
+
+extension Dependent.Part {
+  /// Whether the part determines which rows a table can store, in which form, or where.
+  fileprivate var shapesStoredRows: Bool {
+    switch self {
+    case .column, .generatedColumn, .partitionKey, .primaryKey, .index, .check: true
+    case .partition, .child, .typedTable, .addOn, .view, .routine, .type, .statistics, .attribute, .domainCheck,
+      .policy, .trigger, .foreignKey, .parameter, .publishedTable, .publishedSchema, .columnDefault, .rewrite,
+      .ownedSequence:
+      false
+    }
   }
 }

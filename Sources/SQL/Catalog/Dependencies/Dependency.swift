@@ -82,6 +82,9 @@ package struct Dependent: Hashable, Comparable {
     /// The default of a table's or a view's column.
     case columnDefault(UInt16)
     case check(OID)
+    /// The rows that an online rewrite stores beside those of a table, through their columns, keys and conversions. Only the end of the
+    /// job removes it.
+    case rewrite
 
     /// A whole sequence, through the column that owns it. It follows the default that uses it.
     case ownedSequence

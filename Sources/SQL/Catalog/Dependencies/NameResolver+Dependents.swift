@@ -30,6 +30,7 @@ extension NameResolver {
     case .foreignKey(let oid): return "constraint \(table.foreignKeys.first { $0.oid == oid }?.name ?? "") on \(object)"
     case .policy(let oid): return "policy \(catalog.policy(oid)?.policy.name ?? "") on \(object)"
     case .trigger(let oid): return "trigger \(table.triggers.first { $0.oid == oid }?.name ?? "") on \(object)"
+    case .rewrite: return "the online rewrite of \(object)"
     case .parameter(let name): return "parameter \(name) of \(object)"
     case .publishedTable(let oid):
       let publication: OID = table.publications.first { $0.oid == oid }?.publication ?? 0

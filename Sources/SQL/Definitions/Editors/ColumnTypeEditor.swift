@@ -138,7 +138,8 @@ struct ColumnTypeEditor {
       case .partitionKey:
         // Only an online rewrite gets here, and it converts the key.
         continue
-      case .partition, .child, .typedTable, .addOn, .type, .attribute, .domainCheck, .column, .publishedSchema:
+      case .partition, .child, .typedTable, .addOn, .type, .attribute, .domainCheck, .column, .publishedSchema,
+        .rewrite:
         preconditionFailure("this kind of dependent uses no column")
       }
       throw SQLError(

@@ -225,6 +225,7 @@ struct ObjectDropper {
     case .index(let index), .primaryKey(let index): try removeIndex(index, of: oid, as: description)
     case .columnDefault(let id): try dropDefault(ofColumn: id, of: oid)
     case .check(let check): try editor.updateTable(oid) { $0.checks.removeAll { $0.oid == check } }
+    case .rewrite: try RewriteReaction(editor: editor).checkIsNotMarked(editor.lockTable(oid))
     }
   }
 

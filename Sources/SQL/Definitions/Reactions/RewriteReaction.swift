@@ -30,7 +30,10 @@ struct RewriteReaction: CatalogReaction {
         try link.flatMap { catalog.table($0.parent) }.map(checkIsNotMarked)
       }
     }
-    for object in change.objects { try checkNewDependencies(of: object) }
+    for object in change.objects {
+      try checkNewDependencies(of: object)
+      try checkKeepsFields(object)
+    }
   }
 
   /// Rejects a statement that only an owner can run before it waits for the table's writers and reads its rows. Throws 55006.
@@ -52,7 +55,8 @@ struct RewriteReaction: CatalogReaction {
     }
   }
 
-  private func checkIsNotMarked(_ table: TableDescriptor) throws {
+  /// Throws 55006.
+  func checkIsNotMarked(_ table: TableDescriptor) throws {
     if let job = table.rewrite?.job { throw SQLError.beingRewritten(table, by: job) }
   }
 
@@ -86,6 +90,33 @@ struct RewriteReaction: CatalogReaction {
     for oid in used {
       guard let table = catalog.table(oid), table.rewrite?.rejectsDependents == true else { continue }
       try checkIsNotMarked(table)
+    }
+  }
+
+  /// The keys and the hashes of the copied rows follow the fields of their types, and nothing would compute them again.
+  private func checkKeepsFields(_ object: CatalogChange.Versions<CatalogEntry>) throws {
+    guard let old = object.old?.bareColumns, let new = object.new?.bareColumns, old.json != new.json else { return }
+    let snapshot = editor.names.catalog
+    for type in [object.oid] + snapshot.containers(ofType: object.oid) {
+      for dependency in snapshot.dependencies(on: .object(type)) where dependency.dependent.part == .rewrite {
+        try catalog.table(dependency.dependent.object).map(checkIsNotMarked)
+      }
+    }
+  }
+}
+
+extension CatalogEntry {
+  /// The fields of the type that the object defines, without defaults and other properties. Nil if such an object has no fields.
+  fileprivate var bareColumns: [ColumnDescriptor]? {
+    let columns: [ColumnDescriptor]
+    switch self {
+    case .table(let table): columns = table.columns
+    case .view(let view): columns = view.columns
+    case .type(let type): columns = type.columns
+    default: return nil
+    }
+    return columns.map {
+      ColumnDescriptor(id: $0.id, name: $0.name, type: $0.type, modifier: $0.modifier, collation: $0.collation)
     }
   }
 }

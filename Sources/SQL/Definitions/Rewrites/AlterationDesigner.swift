@@ -122,7 +122,7 @@ struct AlterationDesigner {
     if let key = actions.primaryKey { try replaceKey(by: key, of: &altered, isRoot: isRoot) }
     try PartitionRequirements.checkConstraints(of: altered.new)
     try altered.new.checkExpiryColumn()
-    // No edge of the graph would keep such an object from being dropped before the exchange.
+    // The start does not lock such an object, which could therefore be dropped before the mark depends on it.
     let known = Set(CatalogEntry.table(table).dependencies)
     let used = CatalogEntry.table(altered.new).dependencies + altered.conversions.flatMap { $0.value.objects }
     for oid in used where !known.contains(oid) && !oid.isBuiltIn {
