@@ -36,6 +36,7 @@ class CollatorVersions(unittest.TestCase):
         connection.execute("create table child (w text references keyed)")
         computed = {"partial": "(n) where w < 'b'", "compared": "((w < 'b'))", "mapped": "(length(upper(w)))",
                     "matched": "(n) where w ilike any ('{a}')", "inverted": "using gin ((array[lower(w)]))"}
+        computed.update({f"{table}_online": index for table, index in computed.items()})
         for table, index in {**computed, "bytewise": "(length(w)) where w <> ''"}.items():
             connection.execute(f"""create table {table} (n int, w text collate "en-x-icu"); create index on {table} {index};
                                    insert into {table} values (1, 'a'), (1, 'c')""")
@@ -64,5 +65,6 @@ class CollatorVersions(unittest.TestCase):
         for table in computed:
             connection.execute(f"alter table {table} alter n type int")
             self.assertRaises(refused, connection.execute, f"insert into {table} values (2, 'b')")
-            connection.execute(f"reindex table {table}; insert into {table} values (2, 'b')")
+            connection.execute(f"reindex table {'concurrently' if table.endswith('_online') else ''} {table}")
+            connection.execute(f"insert into {table} values (2, 'b')")
         self.assertEqual(connection.execute(search).fetchall(), [("c",)])

@@ -69,6 +69,15 @@ package struct IndexDescriptor: Codable, Sendable {
 
   private var fields: CopyOnWrite<Fields>
 
+  /// Takes the storage of a rebuilt copy, together with all fields that record how its entries were computed.
+  package mutating func takeEntries(of copy: IndexDescriptor) {
+    storage = copy.storage
+    entryFormat = copy.entryFormat
+    columns = copy.columns
+    predicate = copy.predicate
+    expressionCollators = copy.expressionCollators
+  }
+
   package var oid: OID {
     get { fields.value.oid }
     set { fields.value.oid = newValue }

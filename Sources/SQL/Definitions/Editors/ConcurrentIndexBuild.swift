@@ -172,10 +172,8 @@ struct ConcurrentIndexBuild {
     guard let original else { return table.indexes[position].isValid = true }
     let copy = table.indexes.remove(at: position)
     guard let place = table.indexes.firstIndex(where: { $0.oid == original }) else { throw Self.removed }
-    table.indexes[place].columns = copy.columns
-    table.indexes[place].predicate = copy.predicate
-    table.indexes[place].entryFormat = copy.entryFormat
-    try editor.releaseStorage(exchange(&table.indexes[place].storage, with: copy.storage))
+    try editor.releaseStorage(table.indexes[place].storage)
+    table.indexes[place].takeEntries(of: copy)
   }
 
   /// Fills one part of the index `oid`, and returns the progress of the whole build.
