@@ -78,6 +78,11 @@ package struct Retention: Sendable {
     return nil
   }
 
+  /// Returns the table that had this name at a snapshot. It may have been dropped since. Returns nil once it has been removed.
+  package func table(named name: String, at snapshot: Timestamp) -> Table? {
+    firstTable(named: name, after: snapshot).flatMap { $0.createdAt <= snapshot ? $0.table : nil }
+  }
+
   /// Whether the table's name still refers to it.
   package func isCurrent(_ table: TableID) -> Bool { catalog.placement(table)?.state == .ready }
 

@@ -194,6 +194,27 @@ class Reading(OneNode):
                     self.assertIn(error.sqlstate, ["72000", "55000"], error)
             self.sql.execute("reset filestore.as_of")
 
+    def test_the_former_rows_of_a_table_of_the_row_api_can_be_read(self):
+        changes = ["truncate {}", "alter table {} alter v type text using v || '.'", "alter table {0} drop constraint {0}_pkey",
+                   "call fs_rewrite('{}')", "call fs_distribute('{{{}}}', by => 'k', groups => 2)"]
+        layouts = [{}, {"partition": "hash", "shards": 3}]
+        columns = [{"name": "k", "type": "int64"}, {"name": "v", "type": "text"}]
+        for number, (change, layout) in enumerate(itertools.product(changes, layouts)):
+            with self.subTest(change, **layout):
+                table = f"typed{number}"
+                self.assertEqual(self.cluster.call("POST", "/v1/tables", {"name": table, "columns": columns, "primary_key": ["k"], **layout}).status, 201)
+                # The rows need several pages.
+                snapshot = self.commit(f"insert into {table} select k, repeat('x', 4000) || k from generate_series(1, 300) k")
+                expected = self.rows(f"table {table} order by k")
+                self.sql.execute(f"delete from {table} where k > 2")
+                self.sql.execute(change.format(table))
+                self.assertTrue(self.rows(f"select * from fs_as_of(null::{table}, {snapshot}) order by k") == expected)
+                with postgres.connect(self.cluster, options=f"-c filestore.as_of=@{snapshot}") as reader:
+                    try:
+                        self.assertTrue(reader.execute(f"table {table} order by k").fetchall() == expected)
+                    except psycopg.errors.SnapshotTooOld as error:
+                        self.assertIn("fs_as_of", error.diag.message_hint)
+
 
 @marks.full
 class Holding(OneNode):

@@ -19,6 +19,8 @@ package struct PastRows {
     let layout: TableLayout
     /// The position in `layout.table` of each of the result's columns.
     let positions: [Int]
+    /// Set for named storage that the table no longer has. Its shards may be closed, so that only `HistoryScanner` reaches them.
+    var former: Table?
   }
 
   private let access: SessionAccess
@@ -60,8 +62,11 @@ package struct PastRows {
     let parts = try parts(at: snapshot)
     let rows = RowSpool(width: max(fields.count, 1), statement)
     try node.reading(at: snapshot) { storage in
-      for part in parts { try scan(part, in: storage, into: rows) }
+      for part in parts where part.former == nil {
+        try storage.scan(part.layout.wholeRange, .never) { try append($0, of: part, to: rows, fetch: storage.get) }
+      }
     }
+    for part in parts { try scanFormerStorage(of: part, at: snapshot, into: rows) }
     var positions = 0..<rows.count
     return { [fields] in
       guard let position = positions.popFirst() else { return nil }
@@ -100,6 +105,14 @@ package struct PastRows {
         throw SQLError(
           .insufficientPrivilege, "must be superuser to read the past of table \(table.name)",
           detail: "It has lost a partition or a child since that time.")
+      }
+      if member.hasNamedStorage, today?.storage !== member.storage {
+        guard let former = retention.table(named: member.storage, at: snapshot),
+          former.layoutHash == member.typedStorage?.layoutHash
+        else { throw SQLError.pastStorageIsGone(of: member) }
+        var mapped = try part(of: member, below: old, in: former)
+        mapped.former = former
+        return mapped
       }
       guard let stored = member.storedTable(of: nil, in: node.directory), retention.existed(stored.id, at: snapshot)
       else { throw SQLError.pastStorageIsGone(of: member) }
@@ -178,21 +191,31 @@ package struct PastRows {
 
   // MARK: - Reading
 
-  private func scan(_ part: Part, in storage: StorageTransaction, into rows: RowSpool) throws {
+  private func scanFormerStorage(of part: Part, at snapshot: Timestamp, into rows: RowSpool) throws {
+    guard let former = part.former else { return }
+    let prefix = StateKey.rowPrefix(former.id)
+    var next: [UInt8]? = []
+    while let start = next {
+      let page = try HistoryScanner(node).page(of: former, from: start, at: snapshot)
+      let stored = page.rows.map { KeyedRow(key: prefix + $0.key, row: $0.row) }
+      try append(stored, of: part, to: rows) { _ in preconditionFailure("typed storage has no large values") }
+      next = page.next
+    }
+  }
+
+  private func append(_ page: [KeyedRow], of part: Part, to rows: RowSpool, fetch: LargeValueReader.Fetch) throws {
+    node.leaveLane()
     let ascending = part.positions.sorted()
     let decoder = TupleDecoder(part.layout.table, positions: ascending)
     let order: [Int] = part.positions.map { position in ascending.partition { $0 >= position } }
-    try storage.scan(part.layout.wholeRange, .never) { page in
-      node.leaveLane()
-      let readAhead = ChunkReadAhead()
-      for stored in page { readAhead.expect(valuesOf: stored.row, for: decoder, in: part.layout) }
-      let reader = LargeValueReader(readAhead: readAhead)
-      for stored in page {
-        defer { reader.release() }
-        let values = try reader.decode(stored, with: decoder, in: part.layout, statement, fetch: storage.get)
-        try rows.append(order.isEmpty ? [.null] : order.map { values[$0] })
-      }
-      statement.memory.releaseTransient()
+    let readAhead = ChunkReadAhead()
+    for stored in page { readAhead.expect(valuesOf: stored.row, for: decoder, in: part.layout) }
+    let reader = LargeValueReader(readAhead: readAhead)
+    for stored in page {
+      defer { reader.release() }
+      let values = try reader.decode(stored, with: decoder, in: part.layout, statement, fetch: fetch)
+      try rows.append(order.isEmpty ? [.null] : order.map { values[$0] })
     }
+    statement.memory.releaseTransient()
   }
 }

@@ -24,9 +24,7 @@ struct StorageFinder {
     }
     // Named storage is dropped without waiting for older snapshots, and so was all storage while the cluster was a standby.
     guard try latestRow(.version) == transaction.stored.version else {
-      // A retry at a snapshot that the client has named would fail again.
-      guard transaction.storage.fixedSnapshot == nil else { throw SQLError.pastStorageIsGone(of: table, index: index) }
-      throw Self.changed(table)
+      throw lostStorage(of: table, index: index)
     }
     throw SQLError(
       .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
@@ -46,15 +44,22 @@ struct StorageFinder {
       return
     }
     try transaction.checkPreconditions()
-    guard transaction.storage.fixedSnapshot != nil else { throw Self.changed(table) }
-    throw SQLError(.snapshotTooOld, "table \"\(table.name)\" has been dropped or rewritten since the snapshot")
+    throw lostStorage(of: table, index: nil)
   }
 
   private func latestRow(_ key: CatalogKey) throws -> [UInt8]? {
     try node.perform(.getLatest([transaction.catalogTable().key(key)])).rows[0]
   }
 
-  private static func changed(_ table: TableDescriptor) -> SQLError {
-    SQLError(.serializationFailure, "table \"\(table.name)\" was changed concurrently")
+  private func lostStorage(of table: TableDescriptor, index: IndexDescriptor?) -> SQLError {
+    // A retry at a snapshot that the client has named would fail again.
+    guard transaction.storage.fixedSnapshot != nil else {
+      return SQLError(.serializationFailure, "table \"\(table.name)\" was changed concurrently")
+    }
+    guard table.hasNamedStorage, index?.storage == nil else { return .pastStorageIsGone(of: table, index: index) }
+    return SQLError(
+      .snapshotTooOld, "table \"\(table.name)\" has been dropped or rewritten since the snapshot",
+      detail: "A transaction cannot read the former storage of a table that the row API has created.",
+      hint: "While that storage is retained, use the function fs_as_of, or fscluster restore --table with --to.")
   }
 }
