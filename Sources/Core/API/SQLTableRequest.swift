@@ -19,6 +19,12 @@ package struct TableScope: Equatable, Sendable {
     self.user = user
   }
 
+  package static func == (a: Self, b: Self) -> Bool {
+    func areSame(_ first: String?, _ second: String?) -> Bool { first.map(Name.init) == second.map(Name.init) }
+    return areSame(a.schema, b.schema) && areSame(a.database, b.database) && areSame(a.user, b.user)
+      && a.lease == b.lease
+  }
+
   /// Not a schema of SQL. It has every table as it is stored, so SQL's tables and indexes appear as keys and values.
   package static let storage = TableScope(schema: KeyValueTable.storageSchema)
 }

@@ -36,8 +36,9 @@ final class GroupPlacer {
   func initialVoters(_ count: Int, for table: TableDescription, among nodes: [NodeView]) -> [Member]? {
     let catalog = lane.catalog
     guard let family = table.groupFamily, catalog.startsGroup(table) else { return nil }
+    func groupName(_ description: TableDescription) -> Name? { description.colocation.map { Name($0.group) } }
     pending.removeAll {
-      lane.now >= $0.until || !catalog.startsGroup($0.table) || $0.table.colocation?.group == table.colocation?.group
+      lane.now >= $0.until || !catalog.startsGroup($0.table) || groupName($0.table) == groupName(table)
     }
     let shards = catalog.sharedShards.compactMap(view) + pending.map(\.view)
     let voters = NewGroup(family: family, among: nodes, beside: shards).voters(count)

@@ -41,6 +41,13 @@ package struct Sharding: Codable, Hashable, Sendable {
 
   package var isDefault: Bool { self == Sharding() }
 
+  package static func == (a: Self, b: Self) -> Bool {
+    guard a.isHashed == b.isHashed, a.shards == b.shards, a.replicas == b.replicas, a.autoSplits == b.autoSplits,
+      a.automaticGroup == b.automaticGroup, a.byPartition == b.byPartition
+    else { return false }
+    return a.colocation.map(Name.init) == b.colocation.map(Name.init)
+  }
+
   /// The options of the table's secondary indexes, which are always ordered.
   package var ofIndexes: Sharding {
     var inherited = self

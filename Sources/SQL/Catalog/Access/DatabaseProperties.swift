@@ -12,6 +12,11 @@ package struct DatabaseProperties: Codable, Equatable, Sendable {
 
   package init() {}
 
+  package static func == (a: Self, b: Self) -> Bool {
+    guard a.comment === b.comment, a.replicas == b.replicas, a.isTemplate == b.isTemplate else { return false }
+    return a.allowsConnections == b.allowsConnections && a.connectionLimit == b.connectionLimit
+  }
+
   package init(of database: DatabaseDescriptor, in policy: AccessPolicy) {
     self = policy[Self.key(of: database.oid)]?.database ?? DatabaseProperties()
   }

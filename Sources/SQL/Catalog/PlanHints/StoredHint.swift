@@ -1,3 +1,5 @@
+import FSSQLTypes
+
 /// A copy of one row of `hint_plan.hints`. The descriptor of the extension has these, because planning reads no rows
 /// (Docs/Decisions/0386).
 ///
@@ -15,6 +17,10 @@ package struct StoredHint: Codable, Equatable, Sendable {
     self.fingerprint = fingerprint
     self.application = application
     self.text = text
+  }
+
+  package static func == (a: Self, b: Self) -> Bool {
+    a.fingerprint == b.fingerprint && a.application === b.application && a.text === b.text
   }
 }
 

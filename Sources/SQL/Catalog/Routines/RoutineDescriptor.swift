@@ -34,6 +34,10 @@ package struct RoutineDescriptor: Codable, Sendable {
       self.name = name
       self.value = value
     }
+
+    package static func == (a: Self, b: Self) -> Bool {
+      a.name === b.name && a.value === b.value
+    }
   }
 
   package var oid: OID

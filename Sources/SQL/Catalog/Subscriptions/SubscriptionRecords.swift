@@ -88,6 +88,10 @@ package struct SubscribedTable: Codable, Sendable {
       self.type = type
       self.modifier = modifier
     }
+
+    package static func == (a: Self, b: Self) -> Bool {
+      a.name === b.name && a.type == b.type && a.modifier == b.modifier
+    }
   }
 
   /// That of an implicit table is outdated after the registration, until a worker or a refresh replaces it (`predatesRegistration`).

@@ -1,6 +1,7 @@
 import FSEncoding
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 extension StoredCatalog {
   /// Returns the owner of a table, a view, a routine, a type or an operator: the objects that can contain or choose code.
@@ -56,11 +57,12 @@ extension CatalogSnapshot {
     return found
   }
 
-  /// Returns the words of a text in lower case, and its parts between double quotes, sorted.
+  /// Returns the words of a text in lower case, and its parts between double quotes, each once.
   private static func possibleNames(in text: String) -> [String] {
     let words = text.utf8.split { !($0.isLetter || $0.isDigit || $0.is("_") || $0 >= 0x80) }
     let quoted = text.utf8.split { $0.is("\"") }
     let names = words.map { String(decoding: $0, as: UTF8.self).asciiLowercased }
-    return Set(names + quoted.map { String(decoding: $0, as: UTF8.self) }).sorted()
+    var seen: Set<Name> = []
+    return (names + quoted.map { String(decoding: $0, as: UTF8.self) }).filter { seen.insert(Name($0)).inserted }
   }
 }

@@ -61,6 +61,11 @@ package struct Resolution: Codable, Sendable {
       self.parameters = parameters?.map(TypeKey.init)
       self.userOperator = userOperator
     }
+
+    package static func == (a: Self, b: Self) -> Bool {
+      guard a.name === b.name, a.arguments == b.arguments else { return false }
+      return a.parameters == b.parameters && a.userOperator == b.userOperator
+    }
   }
 
   /// The fields that a composite type had, if the text selects any of them.

@@ -100,14 +100,14 @@ struct CheckReport: Codable {
     guard problems[position].rows.count < limit else { return }
     // A row has many entries in an inverted index.
     let text = row().truncated(toBytes: Self.textBytesMax)
-    guard !problems[position].rows.contains(text) else { return }
+    guard !problems[position].rows.contains(exactly: text) else { return }
     problems[position].rows.append(text)
     namedRows += 1
   }
 
   /// Ignores a note that the report already has.
   mutating func add(_ note: IntegrityNote) {
-    if !notes.contains(where: { $0.message == note.message }) { notes.append(note) }
+    if !notes.contains(where: { $0.message === note.message }) { notes.append(note) }
   }
 
   /// Appends the contents of another report, which is about one table, one database, or the cluster.

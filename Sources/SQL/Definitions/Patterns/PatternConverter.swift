@@ -47,7 +47,7 @@ struct PatternConverter {
   }
 
   private func position(ofOldCheck name: String, in table: TableDescriptor) throws -> Int? {
-    try table.checks.firstIndex { try $0.name == name && usesPCRE2($0.expression, in: table) }
+    try table.checks.firstIndex { try $0.name === name && usesPCRE2($0.expression, in: table) }
   }
 
   /// Converts the key of a table that is locked with all its partitions. Throws 23514 if a row would belong to another partition.

@@ -16,7 +16,7 @@ final class RestoredRoles {
 
   private func warn(_ role: String, _ consequence: String) {
     let warning = "role \(role) does not exist, so \(consequence)"
-    if !warnings.contains(warning) { warnings.append(warning) }
+    if !warnings.contains(exactly: warning) { warnings.append(warning) }
   }
 
   /// The user who restores takes the place of a missing owner, as with pg_restore.

@@ -90,14 +90,14 @@ final class RewriteDesign {
   func addStep(_ step: String) { plan.steps.append(step) }
 
   func warn(_ warning: String) {
-    if !plan.warnings.contains(warning) { plan.warnings.append(warning) }
+    if !plan.warnings.contains(exactly: warning) { plan.warnings.append(warning) }
   }
 
   func reject(
     _ table: TableDescriptor, _ reason: String, remedy: String? = nil, advice: String? = nil,
     state: SQLState = .featureNotSupported
   ) {
-    guard !plan.obstacles.contains(where: { $0.reason == reason && $0.table === table.name }) else { return }
+    guard !plan.obstacles.contains(where: { $0.reason === reason && $0.table === table.name }) else { return }
     plan.obstacles.append(
       .init(table: table.name, state: state, reason: reason, remedy: remedy, consequence: advice))
   }

@@ -1,5 +1,6 @@
 import FSSQLPlanner
 import FSSQLTypes
+import FSSchema
 
 /// Plans the scan of a table and the filter above it.
 struct ScanPlanner {
@@ -7,7 +8,7 @@ struct ScanPlanner {
 
   func plan(_ original: Scan, _ given: [Expression], _ goal: PlanGoal) throws -> Plan {
     var scan = original
-    if let hints = planner.environment.hints { scan.constraint = hints.scanConstraints[scan.alias] }
+    if let hints = planner.environment.hints { scan.constraint = hints.scanConstraints[Name(scan.alias)] }
     let folder = planner.environment.folder
     planner.estimator.add(Plan(.scan(scan)))
     try scan.table.checkIsPopulated()

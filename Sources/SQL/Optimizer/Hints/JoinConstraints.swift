@@ -1,6 +1,7 @@
 import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// The hints for the joins of one `JoinGraph`. A set of inputs has one bit for each.
 ///
@@ -27,7 +28,7 @@ struct JoinConstraints {
     guard !hints.joinRules.isEmpty, inputs.graph.inputs.count <= UInt64.bitWidth else { return }
     let named = Self.inputsByAlias(inputs.graph, inputs.planner.columns)
     for (number, rule) in hints.joinRules.enumerated() {
-      let sets: [UInt64] = rule.aliases.map { named[$0] ?? 0 }
+      let sets: [UInt64] = rule.aliases.map { named[Name($0)] ?? 0 }
       let members = sets.reduce(0, |)
       guard sets.allSatisfy({ $0.nonzeroBitCount == 1 }), members.nonzeroBitCount > 1 else { continue }
       var outer: UInt64 = 0
@@ -41,15 +42,15 @@ struct JoinConstraints {
   }
 
   /// An input has the aliases of its tables. Those of its subqueries and functions count unless a table has them. Never iterated.
-  private static func inputsByAlias(_ graph: JoinGraph, _ columns: StatementColumns) -> [String: UInt64] {
-    var tables: [String: UInt64] = [:]
-    var others: [String: UInt64] = [:]
+  private static func inputsByAlias(_ graph: JoinGraph, _ columns: StatementColumns) -> [Name: UInt64] {
+    var tables: [Name: UInt64] = [:]
+    var others: [Name: UInt64] = [:]
     for (position, input) in graph.inputs.enumerated() {
       let bit = JoinOrder.bit(position)
       input.plan.forEach { node in
-        if case .scan(let scan) = node.operation { return tables[scan.alias, default: 0] |= bit }
+        if case .scan(let scan) = node.operation { return tables[Name(scan.alias), default: 0] |= bit }
         for column in node.newColumns {
-          if let alias = columns.all[column].qualifier { others[alias, default: 0] |= bit }
+          if let alias = columns.all[column].qualifier { others[Name(alias), default: 0] |= bit }
         }
       }
     }

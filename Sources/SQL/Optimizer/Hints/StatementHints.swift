@@ -3,6 +3,7 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// The hints of the statement that is being optimized (Docs/Decisions/0386).
 ///
@@ -13,7 +14,7 @@ final class StatementHints {
   /// The rules of all hints for joins, in their order.
   private(set) var joinRules: [JoinRule] = []
   /// By alias. Never iterated.
-  private(set) var scanConstraints: [String: ScanConstraint] = [:]
+  private(set) var scanConstraints: [Name: ScanConstraint] = [:]
 
   /// `parts` are still logical plans.
   init(_ given: PlanHints, for parts: StatementParts) {
@@ -26,7 +27,7 @@ final class StatementHints {
     self.hints = hints
     for hint in hints.list {
       switch hint.target {
-      case .scan(let alias, let rule): scanConstraints[alias, default: ScanConstraint()].add(rule)
+      case .scan(let alias, let rule): scanConstraints[Name(alias), default: ScanConstraint()].add(rule)
       case .joins(let rules): joinRules += rules
       }
     }
@@ -65,7 +66,7 @@ final class StatementHints {
       var obstacle: String?
       switch hint.target {
       case .scan(let alias, let rule):
-        let own = scans.filter { $0.alias == alias }
+        let own = scans.filter { $0.alias === alias }
         let missing = Self.indexes(namedBy: rule, missingIn: own)
         let lack = missing.names.isEmpty ? nil : "the table has no valid index \"\(missing.names[0])\""
         if own.isEmpty {
@@ -103,7 +104,7 @@ final class StatementHints {
     }
     var missing = named
     func remove(indexesOf table: TableDescriptor) {
-      for index in table.allIndexes where index.isValid { missing.removeAll { $0 == index.name } }
+      for index in table.allIndexes where index.isValid { missing.removeAll { $0 === index.name } }
     }
     for scan in scans { remove(indexesOf: scan.table) }
     for scan in scans where !missing.isEmpty { scan.partitions?.leaves.forEach(remove) }

@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLSyntax
+import FSSQLTypes
 
 /// What the hints of a statement allow for the scans of one alias.
 ///
@@ -41,7 +42,7 @@ package struct ScanConstraint {
   /// Returns the constraint for one of a tree's leaves, in which the name of an index also stands for the leaf's part of it.
   package func inherited(by leaf: TableDescriptor, in tree: PartitionTree) -> ScanConstraint {
     func parts(of names: [String]) -> [String] {
-      let named = tree.root.table.allIndexes.filter { names.contains($0.name) }
+      let named = tree.root.table.allIndexes.filter { names.contains(exactly: $0.name) }
       return named.compactMap { tree.catalog.index(of: leaf, inheriting: $0.oid)?.name }
     }
     var constraint = self
@@ -51,11 +52,11 @@ package struct ScanConstraint {
   }
 
   package func names(anIndexOf table: TableDescriptor) -> Bool {
-    table.allIndexes.contains { indexes.contains($0.name) || disabledIndexes.contains($0.name) }
+    table.allIndexes.contains { indexes.contains(exactly: $0.name) || disabledIndexes.contains(exactly: $0.name) }
   }
 
   package func permits(_ index: IndexDescriptor) -> Bool {
-    (indexes.isEmpty || indexes.contains(index.name)) && !disabledIndexes.contains(index.name)
+    (indexes.isEmpty || indexes.contains(exactly: index.name)) && !disabledIndexes.contains(exactly: index.name)
   }
 
   /// Whether a scan may take its values from a covering index.

@@ -183,7 +183,7 @@ package struct PolicyBinder {
     var seen: [[String]] = []
     func add(_ group: [(policy: RowPolicy, condition: RowPolicy.Condition)], as name: String?) throws {
       let identity: [String] = group.map { "\($0.policy.oid) \($0.condition.text)" }
-      guard !seen.contains(identity) else { return }
+      guard !seen.contains(where: { $0 === identity }) else { return }
       seen.append(identity)
       let alternatives: [Expression] = try group.map { try bind($0.condition) }
       let condition: Expression = alternatives.isEmpty ? Expression(.bool(false), type: .bool) : .any(alternatives)

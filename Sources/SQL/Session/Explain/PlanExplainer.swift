@@ -5,6 +5,7 @@ import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
+import FSSchema
 
 /// Produces the output of EXPLAIN (Docs/Decisions/0182).
 ///
@@ -46,7 +47,7 @@ struct PlanExplainer {
     hidesTraffic = try (statement.hidesRows || hasRestrictedSteps) && !context.isSuperuser()
     hidesNumbers = hidesTraffic && statement.hidesRows
     deparser = Deparser(columns: statement.columns, context: context)
-    deparser.qualifiesColumns = Set(statement.columns.compactMap(\.qualifier)).count > 1
+    deparser.qualifiesColumns = Set(statement.columns.compactMap { $0.qualifier.map(Name.init) }).count > 1
     deparser.parameters = parameters
   }
 

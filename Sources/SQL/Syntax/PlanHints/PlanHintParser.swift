@@ -148,7 +148,7 @@ package struct PlanHintParser {
   }
 
   private static func rule(_ aliases: [String], _ kind: JoinRule.Kind) throws(Rejection) -> JoinRule {
-    guard (2...aliasesMax).contains(aliases.count), Set(aliases).count == aliases.count else {
+    guard (2...aliasesMax).contains(aliases.count), distinct(aliases).count == aliases.count else {
       throw Rejection("it needs from 2 to \(aliasesMax) different aliases")
     }
     return JoinRule(aliases: aliases, kind: kind)
@@ -200,15 +200,17 @@ package struct PlanHintParser {
     hints.list.append(hint)
   }
 
+  private static func distinct(_ aliases: [String]) -> Set<[UInt8]> { Set(aliases.map { Array($0.utf8) }) }
+
   private static func conflict(_ first: PlanHint.Target, _ second: PlanHint.Target) -> Bool {
     switch (first, second) {
     case (.scan(_, .disables), _), (_, .scan(_, .disables)): return false
-    case (.scan(let alias, _), .scan(let other, _)): return alias == other
+    case (.scan(let alias, _), .scan(let other, _)): return alias === other
     case (.joins(let rules), .joins(let others)):
       switch (rules[0].kind, others[0].kind) {
       case (.splits, .splits): return true
       case (.rows, .rows), (.uses, .uses), (.uses, .avoids), (.avoids, .uses), (.avoids, .avoids):
-        return Set(rules[0].aliases) == Set(others[0].aliases)
+        return distinct(rules[0].aliases) == distinct(others[0].aliases)
       default: return false
       }
     default: return false

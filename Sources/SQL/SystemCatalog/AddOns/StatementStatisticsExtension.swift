@@ -2,12 +2,13 @@ import FSAPI
 import FSSQLFunctions
 import FSSQLSession
 import FSSQLTypes
+import FSSchema
 
 /// The functions of `pg_stat_statements`, which add up the rows that `fs_statement_statistics` has for each node.
 enum StatementStatisticsExtension {
   private struct Key: Hashable {
     let user: String
-    let database: String
+    let database: Name
     let fingerprint: Int64
   }
 
@@ -67,7 +68,7 @@ enum StatementStatisticsExtension {
     for record in try ClusterReport(.statementStatistics, node, notices).records() {
       guard let user = record.text("user_name"), access.canSee(rowOf: user) else { continue }
       let key = Key(
-        user: user, database: record.text("database") ?? "", fingerprint: record.integer("fingerprint") ?? 0)
+        user: user, database: Name(record.text("database") ?? ""), fingerprint: record.integer("fingerprint") ?? 0)
       let position = positions[key] ?? list.count
       positions[key] = position
       if position == list.count { list.append(Totals(key: key, query: record.text("query") ?? "")) }
@@ -94,7 +95,7 @@ enum StatementStatisticsExtension {
     let databases = try node.databases()
     let zeros: [Datum] = try fields.map { try TextFormat.parse(Array("0".utf8), as: $0.type, context) }
     return try totals(node, access, notices).map { (entry: Totals) -> [Datum] in
-      let database: OID = databases.first { $0.name === entry.key.database }?.oid ?? 0
+      let database: OID = databases.first { $0.name === entry.key.database.text }?.oid ?? 0
       let mean: Double = entry.totalMilliseconds / Double(max(entry.calls, 1))
       let variance: Double = entry.squares / Double(max(entry.calls, 1)) - mean * mean
       let known: [String: Datum] = [

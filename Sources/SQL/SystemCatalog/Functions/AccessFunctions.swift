@@ -202,7 +202,7 @@ extension Securable {
     -> Securable?
   {
     let names = try session.names()
-    func matches(_ oid: OID, _ name: String) -> Bool { type == .oid ? oid == value.int : name == value.string }
+    func matches(_ oid: OID, _ name: String) -> Bool { type == .oid ? oid == value.int : name === value.string }
     let (found, state): (Securable?, SQLState)
     switch kind {
     case .database:

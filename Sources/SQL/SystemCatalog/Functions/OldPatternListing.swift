@@ -3,6 +3,7 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLTypes
+import FSSchema
 
 /// `fs_old_patterns()`: the objects of the database that still use PCRE2, each with the statement that converts it
 /// (Docs/Operating/Upgrading.md). The copy of a part in a partition is listed as its original, whose statement converts all copies.
@@ -12,7 +13,7 @@ struct OldPatternListing {
   private let names: NameResolver
   private var rows: [[Datum]] = []
   /// The statements in `rows`. Never iterated.
-  private var statements: Set<String> = []
+  private var statements: Set<Name> = []
 
   static func add(to table: inout FunctionTable) {
     let fields = [Field("kind", .text), Field("object", .text), Field("owner", .text), Field("statement", .text)]
@@ -105,7 +106,7 @@ struct OldPatternListing {
   }
 
   private mutating func add(_ kind: String, _ object: String, of table: TableDescriptor, _ statement: String) {
-    guard statements.insert(statement).inserted else { return }
+    guard statements.insert(Name(statement)).inserted else { return }
     rows.append([.text(kind), .text(object), .text(table.owner), .text(statement)])
   }
 }

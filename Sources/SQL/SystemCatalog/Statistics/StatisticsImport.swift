@@ -114,7 +114,7 @@ struct StatisticsImport {
     } else if SystemColumnNames.all.contains(name ?? "") || (-6..<0).contains(number ?? 0) {
       throw SQLError.unsupported("changing the statistics of a system column")
     }
-    guard let position = columns.firstIndex(where: { $0.name == name || Int64($0.id) == number }) else {
+    guard let position = columns.firstIndex(where: { $0.name === name || Int64($0.id) == number }) else {
       let column = name.map { "\"\($0)\"" } ?? String(number ?? 0)
       throw SQLError(.undefinedColumn, "column \(column) of relation \"\(relation.identity.name)\" does not exist")
     }
@@ -169,7 +169,7 @@ struct StatisticsImport {
     let objects = view.catalog.statisticsObjects(of: relation.identity.oid)
     guard
       let found = objects.first(where: {
-        $0.object.name == name && view.catalog.schema($0.object.schema)?.name == schema
+        $0.object.name === name && view.catalog.schema($0.object.schema)?.name === schema
       })
     else {
       arguments.warn("relation \"\(relation.identity.name)\" has no extended statistics object \"\(schema).\(name)\"")
@@ -183,7 +183,7 @@ struct StatisticsImport {
     statistics.groups?.removeAll { $0.object == oid }
     // An index shares the statistics of its expressions.
     let indexed: [String] = table.indexes.flatMap { $0.columns }.compactMap { $0.expression?.text }
-    let ids = definition.expressions.filter { !indexed.contains($0.text) }.compactMap {
+    let ids = definition.expressions.filter { !indexed.contains(exactly: $0.text) }.compactMap {
       statistics.id(ofExpression: $0.text)
     }
     statistics.columns.removeAll { ids.contains($0.id) }

@@ -110,9 +110,10 @@ final class ExpiryScheduler {
 
   private var failing: [(table: String, code: String)] {
     // The partitions of a distributed table all have its name.
-    var seen: Set<[String]> = []
+    var seen: Set<[Name]> = []
     return progress.values.compactMap { progress -> (table: String, code: String)? in
-      guard let failure = progress.failure, failure.isLasting, seen.insert([progress.name, failure.code]).inserted
+      guard let failure = progress.failure, failure.isLasting,
+        seen.insert([Name(progress.name), Name(failure.code)]).inserted
       else { return nil }
       return (progress.name, failure.code)
     }

@@ -4,7 +4,8 @@ import FSPGClient
 /// Copies the values of sequences. A second call writes only those that have changed, which keeps the cutover's pause short.
 struct SequenceCopier {
   private let link: ReplicationLink
-  private var copied: [String: [String]] = [:]
+  /// By the bytes of the name.
+  private var copied: [[UInt8]: [String]] = [:]
 
   private static let batchSize = 100
 
@@ -16,9 +17,11 @@ struct SequenceCopier {
       let reads = names[start...].prefix(Self.batchSize).map {
         "SELECT \(PGQuoting.literal($0)), last_value, is_called FROM \($0)"
       }
-      let changed = try link.publisher.query(reads.joined(separator: " UNION ALL ")).filter { copied[$0[0]] != $0 }
+      let changed = try link.publisher.query(reads.joined(separator: " UNION ALL ")).filter {
+        copied[Array($0[0].utf8)] != $0
+      }
       if !changed.isEmpty { try write(changed) }
-      for row in changed { copied[row[0]] = row }
+      for row in changed { copied[Array(row[0].utf8)] = row }
     }
   }
 
