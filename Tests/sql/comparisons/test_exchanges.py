@@ -299,6 +299,22 @@ class OtherChanges(Case):
         self.other.execute("alter table t add w int")
         self.assertEqual(self.rows("select sum(v), has_table_privilege('public', 't', 'select') from t"), [(210, True)])
 
+    def test_expiry_is_paused_and_resumed_during_a_job(self):
+        self.admin.execute(SMALL + "; alter table t add due timestamptz, set (expiry_column = due)")
+        for procedure, is_paused in zip(CHANGES, itertools.cycle([True, False])):
+            with self.subTest(procedure):
+                job = self.hold(procedure)
+                self.other.execute("alter table t set (expiry_paused = true)" if is_paused else "alter table t reset (expiry_paused)")
+                self.fails(errors.ObjectInUse, "alter table t set (expiry_paused = true, expiry_interval = '1 day')", self.other)
+                self.resume(job)
+                self.assertEqual(self.value("select reloptions from pg_class where relname = 't'"), ["expiry_column=due"] + ["expiry_paused=true"] * is_paused)
+
+    def test_a_partition_that_the_job_drops_cannot_be_paused(self):
+        self.admin.execute("create table t (k int) partition by hash (k); create table a partition of t for values with (modulus 1, remainder 0)")
+        job = self.hold("fs_undistribute('{t}')")
+        self.fails(errors.ObjectInUse, "alter table a set (expiry_paused = true)")
+        self.resume(job)
+
     def test_a_drop_cancels_the_job_and_frees_the_other_tables(self):
         self.admin.execute(SHOP)
         job = self.hold(DISTRIBUTE_SHOP)

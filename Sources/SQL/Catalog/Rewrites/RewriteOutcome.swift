@@ -24,12 +24,12 @@ package struct RewriteOutcome: Codable, Sendable {
 /// A table of an online rewrite, as the job has found it.
 package struct RewriteMember: Codable, Sendable, Equatable {
   package var table: OID
-  /// A hash of the definition. It reveals a change between the planning and the marking.
+  /// A hash of the properties that a mark freezes. It reveals a change between the planning and the exchange.
   package var fingerprint: UInt64
 
   package init(_ table: TableDescriptor) {
     var definition = table
-    definition.revision = 0
+    definition.unfrozen = .initial
     definition.rewrite = nil
     self.table = table.oid
     fingerprint = definition.json.withBytes { stableHash($0) }

@@ -26,6 +26,8 @@ struct SchemaEditor {
   var admitsActiveQueries = false
   /// Set for the changes that an online rewrite makes to its own tables.
   var isOnlineRewrite = false
+  /// Set for a statement that can succeed during an online rewrite of its table. `RewriteReaction` still checks the result.
+  private(set) var admitsMarkedTables = false
   /// The parameters in WITH of the table that is being created. Its sharding is needed before it gets storage.
   var tableParameters: [Syntax.StorageParameter] = []
   /// See `Syntax.Definition.hasShortSteps`. Such a change also takes no snapshot until it reads rows.
@@ -118,7 +120,9 @@ struct SchemaEditor {
       return try HintEditor(self).create(creation, named: name, hints)
     case .alterHints(let object, let hints):
       let lock: SchemaLock = TableOptions.areMentioned(in: hints) ? .exclusive : .besideWriters(removesStorage: false)
-      try HintEditor(locking(lock)).alter(object, hints)
+      var editor = locking(lock)
+      editor.admitsMarkedTables = RewriteReaction.admits(hints)
+      try HintEditor(editor).alter(object, hints)
     case .truncate(let names, let restartsIdentity, let cascades):
       try TableTruncation(self, restartsIdentity: restartsIdentity, cascades: cascades).run(on: names)
     case .createIndex(let index, let table, _, let ifNotExists):

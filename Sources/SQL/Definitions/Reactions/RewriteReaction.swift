@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 
@@ -38,12 +39,20 @@ struct RewriteReaction: CatalogReaction {
 
   /// Rejects a statement that only an owner can run before it waits for the table's writers and reads its rows. Throws 55006.
   func checkEarly(changeOf oid: OID, with right: SchemaEditor.Right) throws {
-    guard editor.transaction.stored.hasMarkedTables, !editor.isOnlineRewrite, let table = catalog.table(oid) else {
-      return
-    }
+    guard editor.transaction.stored.hasMarkedTables, !editor.isOnlineRewrite, !editor.admitsMarkedTables,
+      let table = catalog.table(oid)
+    else { return }
     switch right {
     case .ownership, .maintenance: try checkIsNotMarked(table)
     case .drop, .privilege, .references: break
+    }
+  }
+
+  /// Whether the SET and RESET clauses of a statement concern only `UnfrozenProperties`, so that `checkEarly` must let it pass.
+  static func admits(_ changes: [Syntax.HintChange]) -> Bool {
+    changes.allSatisfy { change in
+      guard case .parameters(let list) = change else { return false }
+      return list.allSatisfy { $0.name == ExpiryOptions.pauseParameter }
     }
   }
 
@@ -60,13 +69,14 @@ struct RewriteReaction: CatalogReaction {
     if let job = table.rewrite?.job { throw SQLError.beingRewritten(table, by: job) }
   }
 
-  /// A table may get a new revision, and lose a table that refers to it. Once the job has lost a table, the others may also lose
-  /// the parts that have depended on that one, unless their writers need those for the new storage.
+  /// The `UnfrozenProperties` may change, except that a new foreign key to the table is not part of the plan, and that the expiry of a
+  /// partition would be dropped with it. Once the job has lost a table, the others may also lose the parts that have depended on that
+  /// one, unless their writers need those for the new storage.
   private func isHarmless(from old: TableDescriptor, to new: TableDescriptor, job: OID) -> Bool {
     guard Set(old.referencedBy).isSuperset(of: new.referencedBy) else { return false }
+    guard old.expiryOptions == new.expiryOptions || !isDroppedByExchange(old) else { return false }
     var expected = old
-    expected.revision = new.revision
-    expected.referencedBy = new.referencedBy
+    expected.unfrozen = new.unfrozen
     if catalog.members(ofRewrite: job) == nil {
       expected.foreignKeys = new.foreignKeys
       expected.triggers = new.triggers
@@ -76,6 +86,10 @@ struct RewriteReaction: CatalogReaction {
       }
     }
     return expected.json == new.json
+  }
+
+  private func isDroppedByExchange(_ table: TableDescriptor) -> Bool {
+    ([table] + catalog.ancestors(of: table)).contains { $0.rewrite?.outcome?.dropped.contains(table.oid) == true }
   }
 
   /// A new foreign key changes the referenced table, so only the copies in new partitions get here. They are harmless.

@@ -169,7 +169,7 @@ package struct RewriteEditor {
 
   /// Gives all tables of the job their new storage and definitions, in one transaction that reads no rows. All rows must have been copied.
   ///
-  /// Throws 57014 if a table has been dropped, 42501 unless the current role owns the tables, or 55006 if rows are attached to a lease.
+  /// Throws 57014 if a table has been dropped, 42501 unless the current role owns the tables, or the errors of `RewriteExchange.apply`.
   package func exchange(_ request: RewriteRequest, job: OID, alongside: () throws -> Void) throws {
     try widenSequences(job: job)
     let (transaction, analyzed) = try change { editor in

@@ -122,8 +122,10 @@ struct RewriteExchange {
 
   // MARK: - Under the locks
 
-  /// `locked` has the current descriptors of the members, which are locked exclusively. Throws 55006 if rows are attached to a lease.
+  /// `locked` has the current descriptors of the members, which are locked exclusively. Throws 55006 if rows are attached to a lease,
+  /// or 55000 if a table has changed since its marking.
   func apply(to locked: [TableDescriptor]) throws {
+    try checkAreUnchanged(locked)
     try checkHasNoAttachedRows(locked)
     let dropped = Set(locked.flatMap { $0.rewrite?.outcome?.dropped ?? [] })
     // Never iterated.
@@ -131,9 +133,8 @@ struct RewriteExchange {
     var saved = successors
     for old in locked where !dropped.contains(old.oid) {
       var new = positions[old.oid].map { saved[$0] } ?? old
-      // These are the only properties that can change while a table is marked.
-      new.referencedBy = old.referencedBy
-      new.revision = old.revision &+ 1
+      new.unfrozen = old.unfrozen
+      new.revision &+= 1
       new.rewrite = nil
       if new.storage !== old.storage { try editor.retireStorage(of: old, isReplaced: true) }
       if new.storage !== old.storage, old.hasNamedStorage {
@@ -149,6 +150,15 @@ struct RewriteExchange {
     // Unlike `SchemaEditor.add`, this applies no default privileges.
     for table in saved { try editor.save(.table(table)) }
     try editor.discardStorage(locked.compactMap { $0.rewrite?.target?.sources })
+  }
+
+  /// The successors would undo a change that has bypassed `RewriteReaction`, as a tool that edits the rows of the catalog does.
+  private func checkAreUnchanged(_ locked: [TableDescriptor]) throws {
+    for (table, planned) in zip(locked, locked.first?.rewrite?.members ?? []) where RewriteMember(table) != planned {
+      throw SQLError(
+        .objectNotInPrerequisiteState, "table \"\(table.name)\" has been changed since the online rewrite has started",
+        hint: "Repeat the command.")
+    }
   }
 
   private func checkHasNoAttachedRows(_ locked: [TableDescriptor]) throws {
