@@ -147,6 +147,17 @@ class Distributions(Case):
         self.assertEqual((self.rows(isolated), len(set(self.leaves("t").values()))), (before, 5))
         self.assertEqual([self.value(f"select v from t where k = {k}") for k in range(1, 21)], list(range(1, 21)))
 
+    def test_a_value_of_a_users_type_is_isolated_in_a_table_with_statistics(self):
+        self.admin.execute("create domain number as int; create type digit as enum ('1', '2')")
+        for name in "number", "digit":
+            with self.subTest(name):
+                self.admin.execute(f"create table t (k {name}); insert into t values ('1'), ('2')")
+                self.call("fs_distribute('{t:k}', groups => 1)")
+                self.admin.execute("analyze")
+                self.call("fs_isolate('t', '1')")
+                self.assertEqual(self.rows("select k::text from t_k_1"), [("1",)])
+                self.admin.execute("drop table t")
+
     def test_a_later_table_joins_the_groups_and_gets_estimates_and_free_names(self):
         self.admin.execute(SMALL + "; create table u (k bigint); insert into u select generate_series(1, 100); analyze u; create table u_0_of_2 ()")
         self.call("fs_distribute('{t:k}', groups => 2)")

@@ -360,11 +360,12 @@ package struct TableDescriptor: Codable, Sendable {
       && foreignKeys.allSatisfy { $0.columns.count == $0.parentColumns.count && $0.columns.allSatisfy(ids.contains) }
   }
 
-  /// Returns the descriptor with the current definitions of its types.
+  /// Returns the descriptor with the current definitions of its types, also in the descriptors that its mark holds.
   package func resolvingTypes(_ find: (OID) -> UserType?) -> TableDescriptor {
     var table = self
     table.columns = columns.map { $0.resolvingType(find) }
     table.partitionKey = partitionKey?.mappingTypes { $0.resolved(find) }
+    table.rewrite = rewrite?.resolvingTypes(find)
     return table
   }
 }

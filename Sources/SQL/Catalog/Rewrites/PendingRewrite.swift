@@ -19,6 +19,17 @@ package struct PendingRewrite: Codable, Sendable {
     self.job = job
     self.target = target
   }
+
+  /// A mark has no user's type that its table lacks, so the catalog resolves both again when such a type changes.
+  func resolvingTypes(_ find: (OID) -> UserType?) -> PendingRewrite {
+    var mark = self
+    mark.target = target?.resolvingTypes(find)
+    if let outcome {
+      mark.outcome?.successors = outcome.successors.map { $0.resolvingTypes(find) }
+      mark.outcome?.targetBelow = outcome.targetBelow?.resolvingTypes(find)
+    }
+    return mark
+  }
 }
 
 /// The new storage for the rows of one table. It is in no other descriptor, so no statement, dump or publication can name it.
@@ -72,5 +83,12 @@ package struct RewriteTarget: Codable, Sendable {
   package var storage: [String] {
     let tables = destinations.flatMap { [$0.table.storage] + $0.table.indexes.compactMap { $0.storage } }
     return tables + (sources.map { [$0] } ?? [])
+  }
+
+  fileprivate func resolvingTypes(_ find: (OID) -> UserType?) -> RewriteTarget {
+    var target = self
+    target.key = key?.mappingTypes { $0.resolved(find) }
+    target.destinations = destinations.map { Destination($0.table.resolvingTypes(find), bound: $0.bound) }
+    return target
   }
 }

@@ -4,9 +4,9 @@ import FSSchema
 extension RewriteTarget {
   /// Returns the table of each destination as the writers of `source` see it. It has the source's identity, so that errors name the
   /// source and its constraints, and the source's privileges and owners apply.
-  package func tables(standingFor source: TableDescriptor, in catalog: CatalogSnapshot) -> [TableDescriptor] {
+  package func tables(standingFor source: TableDescriptor) -> [TableDescriptor] {
     destinations.map { destination in
-      var table = destination.table.resolvingTypes(catalog.stored.index.userType)
+      var table = destination.table
       if table.isGeneratedPartition, table.oid != source.oid {
         let partition = table
         table.primaryKey = partition.primaryKey.map { Self.index($0, of: partition, namedAsIn: source) }
@@ -44,7 +44,7 @@ extension RewriteTarget {
   }
 
   /// Returns the map of the bounds, or nil if there is no key. The `oid` of each of its partitions is a position in `destinations`.
-  package func partitionMap(in catalog: CatalogSnapshot) throws -> PartitionMap? {
+  package func partitionMap() throws -> PartitionMap? {
     guard let key else { return nil }
     let tables = destinations.enumerated().map { (position: Int, destination: Destination) -> TableDescriptor in
       var table = destination.table
@@ -52,7 +52,7 @@ extension RewriteTarget {
       table.partitionOf = destination.bound.map { PartitionLink(parent: 0, bound: $0) }
       return table
     }
-    return try PartitionMap(key: key.mappingTypes { $0.resolved(catalog.stored.index.userType) }, tables: tables)
+    return try PartitionMap(key: key, tables: tables)
   }
 
   /// The types of the destinations' columns.

@@ -41,8 +41,7 @@ package struct MirrorRules {
   package init?(_ source: TableDescriptor, for rows: Rows, _ context: any PlanningContext) throws {
     guard let target = source.rewrite?.target else { return nil }
     let binder = Binder(context, names: context.cachedNames)
-    let catalog = binder.names.catalog
-    let tables = target.tables(standingFor: source, in: catalog)
+    let tables = target.tables(standingFor: source)
     let first = tables[0]
     let sourceIDs = binder.newColumns(of: source, alias: source.name, depth: 0)
     var columns: [Column] = []
@@ -60,7 +59,7 @@ package struct MirrorRules {
     self.columns = columns
     sourceColumns = sourceIDs
     destinations = try tables.map { try Destination($0, columns: ids, changed: changed, of: source, for: rows, binder) }
-    map = try target.partitionMap(in: catalog)
+    map = try target.partitionMap()
     try map?.checkCollators()
     sources = target.sources.map { storage in
       TableDescriptor(
