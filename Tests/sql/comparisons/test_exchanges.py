@@ -278,6 +278,17 @@ class Alterations(Case):
         self.assertEqual(self.rows("select (select count(*) from low), pg_get_indexdef('wide'::regclass, 1, true)"), [(10, "c")])
         self.assertIn("must include all partitioning columns", self.obstacles("fs_rewrite('t', 'add primary key (c)')"))
 
+    def test_literals_mean_what_they_meant_in_the_call(self):
+        self.admin.execute("""create table t (d text, z text, i text, s text, n text); insert into t default values; set timezone = 'Asia/Tokyo';
+                              set datestyle = dmy; set intervalstyle = sql_standard; set standard_conforming_strings = off""")
+        actions = r"""alter d type date using '01/02/2020', alter z type timestamptz using '2020-01-01 00:00', alter i type interval using '-1 2:00:00',
+                      alter s type varchar using 'a\tb', alter n type timestamptz using 'now'"""
+        job, _ = self.call(f"fs_rewrite('t', $${actions}$$)", "pause_before => 'start'")
+        before_start = self.value("select now()::text")
+        self.other.execute(f"call fs_resume_rewrite({job})")
+        query = f"select d = '2020-02-01', z = '2019-12-31 15:00+00', i = '-26 hours', s = 'a' || chr(9) || 'b', n < '{before_start}' from t"
+        self.assertEqual(self.rows(query), [(True,) * 5])
+
     def test_what_the_exchange_could_not_do_is_an_obstacle(self):
         self.admin.execute(SMALL + """; alter table t add at timestamp, add shown int; create table c (k int references t);
             create view v as select shown from t; create function f(int) returns int immutable language plpgsql as 'begin return 1; end'""")

@@ -74,6 +74,19 @@ package struct RewriteJob: Codable, Sendable {
     case failed(Failure)
   }
 
+  /// What gives the text of a request its meaning. The job reads that text again, later and in another session.
+  package struct Context: Codable, Sendable {
+    /// The session's parameters, by their lower-case names. They are independent of each other.
+    package var settings: [String: String]
+    /// The value of the literal `'now'`, in microseconds since 2000.
+    package var time: Int64
+
+    package init(settings: [String: String], time: Int64) {
+      self.settings = settings
+      self.time = time
+    }
+  }
+
   /// What was requested, and by whom. It never changes.
   package struct Order: Codable, Sendable {
     package var request: RewriteRequest
@@ -87,14 +100,13 @@ package struct RewriteJob: Codable, Sendable {
     package var tableOwners: [String]
     /// The role that has made the request, and as which the job runs.
     package var role: String
-    /// That role's `search_path`, under which the names in the request are resolved.
-    package var searchPath: String
+    package var context: Context
     /// The stored size of the rows to copy and of their indexes.
     package var estimatedBytes: Int64
 
     package init(
       _ request: RewriteRequest, summary: String, tableNames: [String], tables: [OID], tableOwners: [String],
-      role: String, searchPath: String, estimatedBytes: Int64
+      role: String, context: Context, estimatedBytes: Int64
     ) {
       self.request = request
       self.summary = summary
@@ -102,7 +114,7 @@ package struct RewriteJob: Codable, Sendable {
       self.tables = tables
       self.tableOwners = tableOwners
       self.role = role
-      self.searchPath = searchPath
+      self.context = context
       self.estimatedBytes = estimatedBytes
     }
   }

@@ -79,16 +79,17 @@ package struct RewriteEditor {
   ///
   /// Throws the errors and the obstacles of `RewritePlanner`, or 57014 if a table has been dropped. The caller then abandons the job.
   package func start(
-    _ request: RewriteRequest, job: OID, confirmingBy confirm: () throws -> Void, alongside: () throws -> Void
+    _ order: RewriteJob.Order, job: OID, confirmingBy confirm: () throws -> Void, alongside: () throws -> Void
   ) throws -> [OID] {
+    let request = order.request
     if request.namedTables.contains(where: { $0 >= TableDescriptor.firstImplicitOID }) {
       // A registration also changes the table's dependents, which another job may have marked.
       try change(isForOwnTables: false) { editor in
-        _ = try design(request, job: job)
+        _ = try design(order, job: job)
         try TableRegistrar(editor).registerTables(among: request.namedTables)
       }
     }
-    let planned = try session.inOwnTransaction(on: database) { try design(request, job: job) }
+    let planned = try session.inOwnTransaction(on: database) { try design(order, job: job) }
     let members = planned.members.map { RewriteMember($0.table) }
     for member in planned.members where member.table.isImplicit {
       throw SchemaEditor(session).lacksDescriptor(for: "rewriting table \"\(member.table.name)\"")
@@ -110,7 +111,7 @@ package struct RewriteEditor {
     }
     // Until its marking, a table could still get new dependents and partitions.
     return try session.inOwnTransaction(on: database) {
-      let current = try design(request, job: job)
+      let current = try design(order, job: job)
       guard current.members.map({ RewriteMember($0.table) }) == members, try isIntact(job: job) else {
         throw Self.tableChanged
       }
@@ -119,15 +120,17 @@ package struct RewriteEditor {
     }
   }
 
-  private func design(_ request: RewriteRequest, job: OID) throws -> RewriteDesign {
+  private func design(_ order: RewriteJob.Order, job: OID) throws -> RewriteDesign {
     let stored = session.transaction.stored
     if stored.members(ofRewrite: job) == nil, stored.markedTables.contains(where: { $0.rewrite?.job == job }) {
       throw Self.tableDropped
     }
     let design: RewriteDesign
-    do { design = try RewritePlanner(session).design(request, job: job) } catch let error as SQLError
-      where error.state == .undefinedTable
-    {
+    do {
+      design = try session.transaction.backdated(to: order.context.time) {
+        try RewritePlanner(session).design(order.request, job: job)
+      }
+    } catch let error as SQLError where error.state == .undefinedTable {
       throw Self.tableDropped
     }
     try design.plan.requireNoObstacles()

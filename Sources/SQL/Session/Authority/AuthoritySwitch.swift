@@ -29,10 +29,11 @@ package final class AuthoritySwitch {
   ]
   /// What an owner's code takes from the caller: the limits and the protocol of the session, and the formats of values, with which
   /// the same session would write an index entry. None of them can change the meaning of a name.
-  private static let callerSettings = [
-    "client_encoding", "client_min_messages", "statement_timeout", "lock_timeout", "transaction_timeout", "work_mem",
-    "temp_file_limit", "timezone", "datestyle", "intervalstyle", "extra_float_digits", "bytea_output",
-  ]
+  private static let callerSettings =
+    [
+      "client_encoding", "client_min_messages", "statement_timeout", "lock_timeout", "transaction_timeout", "work_mem",
+      "temp_file_limit",
+    ] + Settings.valueFormats
 
   init(_ session: SessionState) { self.session = session }
 

@@ -135,6 +135,8 @@ package final class Settings {
     "datestyle", "filestore.disabled_rules", "local_preload_libraries", "search_path", "session_preload_libraries",
     "temp_tablespaces", "restrict_nonsystem_relation_kind",
   ]
+  /// The lower-case names of the parameters that decide how values are read from text and written as text.
+  package static let valueFormats = ["timezone", "datestyle", "intervalstyle", "extra_float_digits", "bytea_output"]
   /// The parameters that the session computes.
   private static let computed = [
     "audit_fail_closed", "audit_log", "audit_retention", "in_hot_standby", "is_superuser", "lc_collate", "lc_ctype",

@@ -137,6 +137,13 @@ package final class SQLTransaction {
     set { state.startTime = newValue }
   }
 
+  /// Runs `body` with another `startTime`, so that a literal such as `'today'` means what it meant when it was written.
+  package func backdated<Result>(to time: Int64, _ body: () throws -> Result) rethrows -> Result {
+    let actual = exchange(&state.startTime, with: time)
+    defer { state.startTime = actual }
+    return try body()
+  }
+
   /// Whether the session's `TransactionIDs` or `RowHandles` have to learn of the transaction's end.
   var hasIdentifiers: Bool {
     get { state.hasIdentifiers }

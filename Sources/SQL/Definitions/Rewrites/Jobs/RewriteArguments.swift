@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLSyntax
 import FSSQLTypes
 
 /// Turns the arguments of a procedure into a request. It resolves names in the session's transaction.
@@ -47,7 +48,10 @@ struct RewriteArguments {
     switch call.procedure {
     case .rewrite:
       let table = try relation()
-      let actions = try text("actions")
+      var actions = try text("actions")
+      if !editor.settings.current.hasStandardStrings {
+        actions = String(utf8: try LegacyStrings.standardized(Array(actions.utf8)))
+      }
       return resolved(
         .alter(table: table.oid, actions: actions), [table], detail: actions.isEmpty ? "" : ": \(actions)")
     case .distribute:

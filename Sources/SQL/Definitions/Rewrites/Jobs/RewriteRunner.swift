@@ -212,10 +212,10 @@ package final class RewriteRunner {
 
   // MARK: - The phases
 
-  /// Adopts the job's search path, and returns its sources. Throws `TableDropped`, or 42501 if the role has lost a table.
+  /// Adopts the job's settings, and returns its sources. Throws `TableDropped`, or 42501 if the role has lost a table.
   private func checkTables(of job: RewriteJob) throws -> [TableDescriptor] {
     try session.inOwnTransaction(on: ticket.database) {
-      try session.set("search_path", to: job.order.searchPath, isLocal: false)
+      try job.order.context.applySettings(to: SchemaEditor(session))
       let catalog = session.transaction.catalog
       // An implicit table gets another OID when the start registers it.
       let areAllPresent = job.order.tables.allSatisfy {
@@ -238,7 +238,7 @@ package final class RewriteRunner {
   /// The editor checks the role's rights again, which it may have lost since the request.
   private func start(_ job: RewriteJob) throws -> RewriteJob {
     var next: RewriteJob?
-    _ = try editor.start(job.order.request, job: job.id) {
+    _ = try editor.start(job.order, job: job.id) {
       try lock(job)
     } alongside: {
       try lock(job)

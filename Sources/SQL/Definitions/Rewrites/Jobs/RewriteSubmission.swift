@@ -98,7 +98,7 @@ struct RewriteSubmission {
     let order = RewriteJob.Order(
       arguments.request, summary: arguments.summary, tableNames: arguments.tableNames, tables: plan.tables,
       tableOwners: owners.isEmpty ? [role] : owners, role: role,
-      searchPath: try editor.session.show("search_path").value,
+      context: try RewriteJob.Context(of: editor),
       estimatedBytes: storedBytes)
     let job = RewriteJob(id: try editor.allocateOID(), order, hold: hold, at: editor.node.bestKnownTime)
     try RewriteStore(transaction.database, editor.node).add(job, in: transaction)
