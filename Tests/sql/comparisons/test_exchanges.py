@@ -158,6 +158,18 @@ class Distributions(Case):
                 self.assertEqual(self.rows("select k::text from t_k_1"), [("1",)])
                 self.admin.execute("drop table t")
 
+    def test_only_a_value_that_the_column_can_have_is_isolated(self):
+        self.admin.execute("""
+            create function is_positive(numeric) returns bool language plpgsql as 'begin return $1 > 0; end';
+            create domain price as numeric(5, 1) check (is_positive(value));
+            create table t (k price); insert into t values (1), (1.5); create table finer (k numeric(6, 2)); create table whole (k numeric(5))""")
+        self.call("fs_distribute('{t,finer,whole}', 'k', 1)")
+        for value, error in ("1.54", errors.InvalidParameterValue), ("123456", errors.NumericValueOutOfRange), ("-1", errors.CheckViolation):
+            self.fails(error, f"call fs_isolate('t', '{value}')")
+        self.assertIn('"whole" stays as it is', " ".join(self.call("fs_isolate('t', '1.5')")[1]["warnings"]))
+        self.assertEqual(self.rows("select k::text from t_k_1_5"), [("1.5",)])
+        self.assertEqual(self.leaves("t")["t_k_1_5"], self.leaves("finer")["finer_k_1_5"])
+
     def test_a_later_table_joins_the_groups_and_gets_estimates_and_free_names(self):
         self.admin.execute(SMALL + "; create table u (k bigint); insert into u select generate_series(1, 100); analyze u; create table u_0_of_2 ()")
         self.call("fs_distribute('{t:k}', groups => 2)")

@@ -160,8 +160,8 @@ struct PartitionClauses {
     return limits
   }
 
-  /// Evaluates an expression once. Returns nil for null.
-  private func value(_ syntax: Syntax.Expression, for column: PartitionKey.Column) throws -> Datum? {
+  /// Evaluates an expression once, and converts it as an assignment to the column does. Returns nil for null.
+  func value(_ syntax: Syntax.Expression, for column: PartitionKey.Column) throws -> Datum? {
     let binder = Binder(editor.statement, names: editor.names)
     let given = try binder.bind(syntax, in: Scope(), clause: .defaultValue)
     guard let converted = try binder.coerce(given, to: column.type, modifier: column.modifier, in: .assignment) else {

@@ -193,7 +193,7 @@ struct GroupDesigner {
   func isolate(_ text: String, of table: TableDescriptor) throws {
     guard let map = try map(of: table) else { return rejectAsNotDistributed(table) }
     let type = map.key.columns[0].type.base
-    let value = try TextFormat.parse(Array(text.utf8), as: type, editor.statement)
+    let value = try boundValue(text, for: map.key.columns[0], of: table)
     guard let first = map.position(of: [value]).flatMap({ catalog.table(map.partitions[$0].oid) }) else {
       throw SQLError.invalidParameter("table \"\(table.name)\" has no partition for the value \(text)")
     }
@@ -202,7 +202,8 @@ struct GroupDesigner {
       guard let share = try share(partition) else { continue }
       guard let own = try self.value(text, ofType: type, in: share) else {
         design.warn(
-          "Table \"\(share.root.name)\" stays as it is, because it is distributed by a column of another type.")
+          "Table \"\(share.root.name)\" stays as it is, because its distribution column has another type, or cannot have the value."
+        )
         continue
       }
       if share.table.isPartitioned {
@@ -222,12 +223,41 @@ struct GroupDesigner {
     let type = share.map.key.columns[0].type.base
     guard Cast.preservesValues(from: type, to: named) || Cast.preservesValues(from: named, to: type) else { return nil }
     let value: Datum
-    do { value = try TextFormat.parse(Array(text.utf8), as: type, editor.statement) } catch let error as SQLError
-      where error.isDataException
-    {
+    do {
+      value = try boundValue(text, for: share.map.key.columns[0], of: share.root)
+    } catch let error as SQLError where error.isDataException || error.state == .checkViolation {
       return nil
     }
     return share.map.position(of: [value]).map { share.map.partitions[$0].oid } == share.table.oid ? value : nil
+  }
+
+  /// Returns a value that FOR VALUES IN accepts unchanged, so that a dump can be loaded. Throws the errors of that clause, or 22023 if it
+  /// would round the value.
+  ///
+  /// The result lacks the column's scale and padding, so that it chooses the same group for all tables.
+  private func boundValue(_ text: String, for column: PartitionKey.Column, of table: TableDescriptor) throws -> Datum {
+    let value = try TextFormat.parse(Array(text.utf8), as: column.type.base, editor.statement)
+    let literal = try Parser.expression(text: Quoting.standardLiteral(text))
+    let domainChecks: [CheckDescriptor] = [column.type].definitions.flatMap {
+      catalog.typeDescriptor($0.oid)?.checks ?? []
+    }
+    let assigned: Datum?
+    do {
+      assigned = try editor.session.authority.building([], of: table, checks: domainChecks.map { $0.expression }) {
+        try PartitionClauses(editor).value(literal, for: column)
+      }
+    } catch var error as SQLError {
+      // A position would refer to a text that the client has never seen.
+      error.location = nil
+      throw error
+    }
+    guard assigned == value else {
+      throw SQLError(
+        .invalidParameterValue,
+        "column \"\(table.column(column.id).name)\" of table \"\(table.name)\" cannot have the value \(text)",
+        hint: "The column's type would round or shorten it. Give the value as the table has it.")
+    }
+    return value
   }
 
   private func isolate(_ value: Datum, written text: String, in share: Share) throws {
