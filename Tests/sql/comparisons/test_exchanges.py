@@ -195,6 +195,24 @@ class Distributions(Case):
             self.call(procedure)
             self.assertEqual(self.value("select count(*) from t where v = k::text"), 20)
 
+    def test_a_partition_keeps_no_column_of_its_own(self):
+        self.admin.execute("""
+            create table t (k int default 1, twice int generated always as (k * 2) stored) partition by hash (k);
+            create table a (gone int, twice int generated always as (k * 2) stored, k int); alter table a drop gone;
+            alter table t attach partition a for values with (modulus 1, remainder 0); insert into t values (1), (2)""")
+        self.assertEqual(self.obstacles("fs_undistribute('{t}')"), "")
+        for change, part in ("twice set expression as (k * 100)", "generation expression"), ("k set default 2", "default"), ("k set not null", "NOT NULL"):
+            with self.subTest(change):
+                self.admin.execute(f"alter table a alter {change}")
+                for procedure in "fs_undistribute('{t}')", "fs_split_group('t', 0)", "fs_isolate('t', '1')":
+                    self.assertIn(f'"a" has its own {part}', self.obstacles(procedure))
+                self.admin.execute(f"alter table t alter {change}")
+        self.call("fs_undistribute('{t}')")
+        self.call("fs_distribute('{t:k}', groups => 1)")
+        self.fails(errors.WrongObjectType, "alter table t_0_of_1 alter twice set expression as (k)")
+        self.admin.execute("alter table t alter twice set expression as (k * 3)")
+        self.assertEqual(self.rows("table t order by k"), [(1, 3), (2, 6)])
+
     def test_the_plan_names_each_obstacle(self):
         self.admin.execute(SMALL + "; create function noop() returns trigger language plpgsql as 'begin return null; end'")
         cases = {

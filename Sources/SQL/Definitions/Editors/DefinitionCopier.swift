@@ -28,6 +28,10 @@ struct DefinitionCopier {
 
   func copy(_ original: StoredExpression) throws -> StoredExpression {
     try editor.depend(on: original.objects)
+    return try translate(original)
+  }
+
+  private func translate(_ original: StoredExpression) throws -> StoredExpression {
     guard !original.columns.isEmpty else { return original }
     return try Binder(editor.statement, names: editor.names).copy(
       original, of: source, to: target, positions: positions)
@@ -37,7 +41,7 @@ struct DefinitionCopier {
   func isSame(_ original: StoredExpression?, as own: StoredExpression?) throws -> Bool {
     guard let original, let own else { return original == nil && own == nil }
     let identity = DefinitionCopier(from: target, to: target, positions: Array(target.columns.indices), editor)
-    return try copy(original).text === identity.copy(own).text
+    return try translate(original).text === identity.translate(own).text
   }
 
   func addGenerationExpressions(to table: inout TableDescriptor) throws {

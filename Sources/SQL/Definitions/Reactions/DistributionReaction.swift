@@ -36,8 +36,21 @@ struct DistributionReaction: CatalogReaction {
 
   private func check(_ new: TableDescriptor, formerly old: TableDescriptor) throws {
     if new.owner != old.owner || new.schema != old.schema { try editor.refreshNames() }
+    try checkGenerationExpressions(of: new, formerly: old)
     guard let action = forbiddenAction(leadingTo: new, from: old) else { return }
     throw SQLError.generatedPartition(new, cannot: action, in: catalog)
+  }
+
+  /// The expressions change together with those of the table, or else its rows would depend on their partitions.
+  private func checkGenerationExpressions(of new: TableDescriptor, formerly old: TableDescriptor) throws {
+    let before: [StoredExpression] = old.columns.compactMap { $0.generation }
+    let after: [StoredExpression] = new.columns.compactMap { $0.generation }
+    guard !after.isEmpty, before.json != after.json else { return }
+    try editor.refreshNames()
+    guard let partition = catalog.table(new.oid), let parent = catalog.ancestors(of: partition).first,
+      try PartitionDifferences(of: partition, from: parent, editor).hasOwnGenerationExpression()
+    else { return }
+    throw SQLError.generatedPartition(partition, cannot: "change a generation expression of", in: catalog)
   }
 
   private func forbiddenAction(leadingTo new: TableDescriptor, from old: TableDescriptor) -> String? {

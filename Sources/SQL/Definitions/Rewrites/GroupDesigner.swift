@@ -118,7 +118,7 @@ struct GroupDesigner {
         state: .invalidObjectDefinition)
     }
     let dropped = share.table.isPartitioned ? [share.table, share.rest] : [share.table]
-    for partition in dropped { design.checkHasNothingOfItsOwn(partition) }
+    for partition in dropped { try design.checkHasNothingOfItsOwn(partition) }
     let owners: [Int?] = try share.isolated.map { try remainder(of: $0, in: share, modulus: modulus) }
     for leaf in share.isolated { design.include(leaf) }
     design.addStep(
@@ -262,7 +262,7 @@ struct GroupDesigner {
 
   private func isolate(_ value: Datum, written text: String, in share: Share) throws {
     let source = share.rest
-    design.checkHasNothingOfItsOwn(source)
+    try design.checkHasNothingOfItsOwn(source)
     let key = try Self.key(.list, of: share, for: source)
     let bound = try key.encode(.list(values: [value]))
     let column = source.column(key.columns[0].id).name

@@ -179,20 +179,17 @@ final class RewriteDesign {
   }
 
   /// Checks a partition that is dropped or divided. Whatever it does not have from its parent would be lost.
-  func checkHasNothingOfItsOwn(_ partition: TableDescriptor) {
+  func checkHasNothingOfItsOwn(_ partition: TableDescriptor) throws {
     guard let parent = partition.partitionOf.flatMap({ catalog.table($0.parent) }) else { return }
     var own: [String] = partition.allIndexes.filter { $0.inheritedFrom == nil && !$0.isAutomatic }.map {
       "index \"\($0.name)\""
     }
     own += partition.foreignKeys.filter { $0.inheritedFrom == nil }.map { "constraint \"\($0.name)\"" }
-    own += partition.checks.filter { parent.inheritableCheck($0.name) == nil }.map { "constraint \"\($0.name)\"" }
+    own += try PartitionDifferences(of: partition, from: parent, editor).ownParts()
     own += partition.triggers.filter { $0.inheritedFrom == nil }.map { "trigger \"\($0.name)\"" }
     for trigger in partition.triggers
     where parent.triggers.contains(where: { $0.oid == trigger.inheritedFrom && $0.mode != trigger.mode }) {
       own.append("firing mode for trigger \"\(trigger.name)\"")
-    }
-    own += partition.columns.filter { $0.isNotNull && !parent.isNotNull($0.name) }.map {
-      "NOT NULL on column \"\($0.name)\""
     }
     if partition.rowSecurity.isEnabled || !partition.rowSecurity.policies.isEmpty { own.append("row-level security") }
     if !partition.publications.isEmpty { own.append("membership in a publication") }
