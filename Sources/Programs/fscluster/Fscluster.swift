@@ -10,7 +10,7 @@ import FSPrimitives
 /// that use `FileStoreClient`. `join`, `remove` and `replace` do both (see `Members`).
 ///
 /// - Commands/: the commands' arguments and steps, by subject.
-/// - Shared/: the options and environment variables that locate a cluster.
+/// - Shared/: the options and environment variables that locate a cluster, and the suggestions for an unknown command.
 /// - Cluster/: a cluster's directory, and the processes of its nodes.
 /// - Development/: the cluster of `filestored --dev`.
 /// - Members/ and Kubernetes/: joining and removing nodes, by hand or from a pod.
@@ -43,31 +43,64 @@ struct Fscluster: ParsableCommand {
       4 not found, 5 a condition failed.
       """,
     version: releaseVersion,
-    subcommands: [
-      Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self, Certs.self,
-      TablesCommand.self, GetCommand.self, PutCommand.self, InsertCommand.self, IncrementCommand.self,
-      DeleteCommand.self, DeleteRangeCommand.self, ScanCommand.self, SQLCommand.self,
-      Import.self, Migrate.self,
-      Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self, WatchesCommand.self, LockCommand.self,
-      LocksCommand.self, LeasesCommand.self, LockGuard.self,
-      Users.self, Roles.self, Grant.self, Revoke.self, AuditCommand.self, Compliance.self,
-      Bookmarks.self, Bookmarks.Deprecated.self,
-      DatacenterCommand.self, Snapshots.self, TransactionsCommand.self, Leader.self,
-      Shards.self, Replicas.self, Split.self, Detach.self,
-      Merge.self,
-      RewriteCommand.self, DistributeCommand.self, UndistributeCommand.self, SplitGroupCommand.self,
-      IsolateCommand.self,
-      Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
-      SizesCommand.self, CheckCommand.self, DoctorCommand.self, TopCommand.self, ProfileCommand.self,
-      DebugBundleCommand.self,
-      SettingsCommand.self, ClockCommand.self, Upgrade.self,
-      FormatCommand.self, Inspect.self, Verify.self, Dump.self, Keys.self, Kubernetes.self, CompletionCommand.self,
-      DevelopmentCommand.self,
+    groupedSubcommands: [
+      CommandGroup(
+        name: "Cluster",
+        subcommands: [
+          Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, SettingsCommand.self, Upgrade.self,
+        ]),
+      CommandGroup(
+        name: "Data",
+        subcommands: [
+          SQLCommand.self, TablesCommand.self, GetCommand.self, PutCommand.self, InsertCommand.self,
+          IncrementCommand.self, DeleteCommand.self, DeleteRangeCommand.self, ScanCommand.self,
+        ]),
+      CommandGroup(name: "Import and export", subcommands: [Import.self, Export.self, Migrate.self]),
+      CommandGroup(
+        name: "Change feed and lock",
+        subcommands: [
+          WatchCommand.self, WatchesCommand.self, Bookmarks.self, Bookmarks.Deprecated.self, LockCommand.self,
+          LocksCommand.self, LeasesCommand.self, LockGuard.self,
+        ]),
+      CommandGroup(
+        name: "Backup and recovery",
+        subcommands: [
+          BackupCommand.self, RestoreCommand.self, Snapshots.self, DatacenterCommand.self, Recover.self,
+          ClockCommand.self,
+        ]),
+      CommandGroup(
+        name: "Diagnostic",
+        subcommands: [
+          DoctorCommand.self, TopCommand.self, TransactionsCommand.self, SizesCommand.self, CheckCommand.self,
+          ProfileCommand.self, DebugBundleCommand.self,
+        ]),
+      CommandGroup(
+        name: "Security",
+        subcommands: [
+          Users.self, Roles.self, Grant.self, Revoke.self, Token.self, Certs.self, Keys.self, AuditCommand.self,
+          Compliance.self,
+        ]),
+      CommandGroup(
+        name: "Membership", subcommands: [MembersCommand.self, Join.self, Remove.self, Replace.self, Drain.self]),
+      CommandGroup(
+        name: "Shard",
+        subcommands: [
+          Shards.self, Replicas.self, Leader.self, Split.self, Merge.self, Detach.self, Move.self, Jobs.self,
+        ]),
+      CommandGroup(
+        name: "Online rewrite",
+        subcommands: [
+          RewriteCommand.self, DistributeCommand.self, UndistributeCommand.self, SplitGroupCommand.self,
+          IsolateCommand.self,
+        ]),
+      CommandGroup(name: "Stopped node", subcommands: [Inspect.self, Verify.self, Dump.self, FormatCommand.self]),
+      CommandGroup(name: "Other", subcommands: [Kubernetes.self, CompletionCommand.self, DevelopmentCommand.self]),
     ])
 
   static func main() {
     do {
       try checkArgumentEncoding()
+      try CommandNames.check(Array(CommandLine.arguments.dropFirst()))
       var command = try parseAsRoot()
       try command.run()
       try Console.checkOutput()

@@ -382,6 +382,18 @@ class Help(CommandTest):
         self.assertIn("complete -c 'fscluster'", self.fscluster("completion", "fish").stdout)
         self.fscluster("completion", "csh", code=2)
 
+    def test_an_unknown_command_gets_a_suggestion(self):
+        for line in (("backups", "list"), ("help", "backups", "list"), ("backups", "list", "--help")):
+            self.assertIn("Did you mean `fscluster backup list`?", self.fscluster(*line, code=2).stderr)
+
+    def test_the_help_and_the_manual_list_all_commands_under_headings(self):
+        self.assertRegex(self.fscluster("--help").stdout, r"\nSTOPPED NODE SUBCOMMANDS:\n(.+\n)*  verify ")
+        subprocess.run([ROOT / "Deploy/man/generate", self.place / "man"], check=True)
+        manual = (self.place / "man/fscluster.1").read_text().replace(r"\-", "-")
+        self.assertIn("\n.SS Stopped node commands\n", manual)
+        for page in (self.place / "man").glob("fscluster-*.1"):
+            self.assertIn(rf"\fB{page.stem}\fR(1)", manual)
+
     def test_man_pages_are_valid_and_cover_every_option(self):
         subprocess.run([ROOT / "Deploy/man/generate", self.place / "man"], check=True)
         pages = {path.stem: path for path in (self.place / "man").iterdir()}

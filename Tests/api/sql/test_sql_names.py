@@ -226,7 +226,7 @@ class Sweep(Case):
         self.assertNotRegex(line, LEAK)
 
     def sweep_commands(self):
-        listing = subprocess.run([FSCLUSTER, "--help"], capture_output=True, text=True).stdout.split("SUBCOMMANDS:")[1]
+        listing = subprocess.run([FSCLUSTER, "--help"], capture_output=True, text=True).stdout.partition("SUBCOMMANDS:")[2]
         covered = {command.split()[0] for command in self.COMMANDS} | {"detach", "split", "merge"}
         self.assertEqual(set(re.findall(r"^  ([a-z][\w-]*) ", listing, re.M)), covered | self.INSPECT_STORAGE | self.WITHOUT_TABLES)
         for command in self.COMMANDS:

@@ -8,8 +8,10 @@ import Glibc
 struct CheckCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "check",
-    abstract: "Check that rows, indexes and constraints agree. Exits with 3 if it finds a problem.",
+    abstract: "Check that rows, indexes and constraints agree.",
     discussion: """
+      Exits with 3 if it finds a problem.
+
       The check reads one snapshot, takes no locks and repairs nothing. Each problem is printed with its rows and its \
       remedy. It needs a superuser. The exit code is 1 if there is no problem but some object could not be checked, and \
       4 if the database or the table does not exist.

@@ -8,7 +8,7 @@ import Glibc
 /// `fscluster debug-bundle`: saves the state of a cluster in one archive, for a bug report.
 struct DebugBundleCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "debug-bundle", abstract: "Save status, metrics, settings and logs in one archive, without row data.",
+    commandName: "debug-bundle", abstract: "Save status, metrics and logs for a bug report.",
     discussion: """
       The archive has no secrets, rows or keys. It does have addresses, file paths, user names and table definitions. \
       If something could not be collected, missing.txt says what, and the command exits with 3.

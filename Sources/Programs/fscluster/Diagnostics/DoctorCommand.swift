@@ -5,7 +5,7 @@ import Glibc
 /// `fscluster doctor`: surveys the nodes twice, and prints the `Diagnosis`.
 struct DoctorCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "doctor", abstract: "Find the cluster's problems, and name their causes and remedies.",
+    commandName: "doctor", abstract: "Find problems, with their causes and remedies.",
     discussion: """
       The command watches every node for two seconds and needs no quorum. It exits with 0 if it finds nothing, with 3 \
       if it has findings, and with 1 if no node responds. To check replication, run it on the standby.

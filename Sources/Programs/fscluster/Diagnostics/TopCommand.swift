@@ -6,7 +6,7 @@ import Glibc
 /// `fscluster top`: a view of the cluster's load that refreshes until it is interrupted.
 struct TopCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "top", abstract: "Watch the nodes, the busiest tables and shards, and the running statements.",
+    commandName: "top", abstract: "Show the load and the running statements, live.",
     discussion: "The view refreshes until you press Ctrl-C. Only the list of statements needs a quorum.")
 
   @Option(help: ArgumentHelp("Seconds between refreshes, from 1 to 30.", valueName: "seconds")) var interval = 2

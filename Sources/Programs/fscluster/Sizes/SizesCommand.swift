@@ -5,8 +5,10 @@ import FSAdmin
 struct SizesCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "sizes",
-    abstract: "Show the size of each table and index, and which would shrink if they were rebuilt.",
+    abstract: "Show the size of each table and index.",
     discussion: """
+      It also names those that would shrink if they were rebuilt.
+
       A size is the disk space of the pages in one replica, and includes all partitions. Sizes and savings are \
       estimated from samples. The exit code is 4 if the database does not exist, or no table matches.
 

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSRing
 import FSTables
 import FSYAML
@@ -95,22 +96,6 @@ package struct RawSettings: Sendable {
 
 /// Returns a "did you mean" suggestion if a known name is within an edit distance of two.
 private func nearest(to name: String, among known: [String]) -> String {
-  let candidates = known.filter { editDistance($0, name) <= 2 }
+  let candidates = known.filter { editDistance(from: $0, to: name) <= 2 }
   return candidates.first.map { "; did you mean `\($0)`?" } ?? ""
-}
-
-private func editDistance(_ a: String, _ b: String) -> Int {
-  let a = Array(a.utf8)
-  let b = Array(b.utf8.prefix(64))
-  var row = Array(0...b.count)
-  for i in 0..<a.count {
-    var diagonal = row[0]
-    row[0] = i + 1
-    for j in 0..<b.count {
-      let cost = a[i] == b[j] ? diagonal : diagonal + 1
-      diagonal = row[j + 1]
-      row[j + 1] = min(cost, row[j] + 1, diagonal + 1)
-    }
-  }
-  return row[b.count]
 }

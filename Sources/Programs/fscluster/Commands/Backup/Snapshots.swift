@@ -4,7 +4,7 @@ import FSAdmin
 /// `fscluster snapshots`: manages pinned snapshots, which keep a timestamp readable regardless of its age.
 struct Snapshots: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "List, pin or release snapshots.",
+    abstract: "Pin a version of all tables for consistent reads.",
     discussion: "A read with `fs-read: snapshot=N` sees the rows as of snapshot N.",
     subcommands: [List.self, Pin.self, Release.self], defaultSubcommand: List.self)
 

@@ -11,7 +11,7 @@ import Glibc
 /// `fscluster init`: creates a local cluster: CAs, certificates, and each node's configuration and data directory.
 struct Init: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Create a cluster: certificates, configuration and data directories.",
+    abstract: "Create the files of a new cluster.",
     discussion: """
       Without --node, the cluster has three nodes on 127.0.0.1, ports 7101 to 7103. One node is enough for \
       development, three tolerate one node failure, and five tolerate two. The directory must not exist.

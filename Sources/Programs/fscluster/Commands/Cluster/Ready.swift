@@ -5,8 +5,12 @@ import FileStoreClient
 /// `fscluster ready URL`: a readiness probe for machines and containers that have no HTTP client.
 struct Ready: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Check whether one node is ready to serve. Exits with 1 if it is not.",
-    discussion: "Requests /readyz once, and waits up to 3 s. It needs no credentials.")
+    abstract: "Check whether one node is ready to serve.",
+    discussion: """
+      Exits with 1 if the node is not ready.
+
+      Requests /readyz once, and waits up to 3 s. It needs no credentials.
+      """)
 
   @Argument(help: "The node, as https://HOST:PORT.") var url: String
   @Option(help: ArgumentHelp("The node CA's certificate (default: FS_CA).", valueName: "file"), completion: .file())

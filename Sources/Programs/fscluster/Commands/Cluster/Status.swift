@@ -9,8 +9,10 @@ import Glibc
 /// `fscluster status`: shows the cluster's problems, health and nodes.
 struct Status: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show problems, health and nodes. Exits with 3 if the cluster is degraded or unavailable.",
+    abstract: "Show the cluster's health, problems and nodes.",
     discussion: """
+      Exits with 3 if the cluster is degraded or unavailable.
+
       If the first node misses a leader or a node, all nodes are asked, and the most complete view is shown. A node \
       that does not respond to its peers is probed from this machine. It is "stopped" if the connection is refused or \
       its local process has exited, "unreachable" if its host does not respond, "partitioned" if it responds to this \

@@ -33,7 +33,7 @@ struct Stop: ParsableCommand {
 /// `fscluster restart [NODE…]`: restarts nodes one at a time, so that the cluster stays available.
 struct Restart: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Restart local nodes one at a time, beginning with those that are not running.")
+    abstract: "Restart local nodes one at a time.", discussion: "It begins with those that are not running.")
 
   @Argument(help: "Nodes to restart (default: all in the directory).") var nodes: [String] = []
   @Flag(help: "Kill the nodes (SIGKILL) instead of shutting them down gracefully.") var force = false

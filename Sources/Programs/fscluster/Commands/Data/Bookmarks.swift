@@ -6,7 +6,7 @@ import FileStoreClient
 /// `fscluster bookmarks`: manages the bookmarks, which retain changes while their consumers are away.
 struct Bookmarks: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "List, create or drop the bookmarks of change feeds.",
+    abstract: "Manage the saved positions of change feeds.",
     discussion: "`fscluster watch --bookmark NAME` reads one.", subcommands: [List.self, Create.self, Drop.self],
     defaultSubcommand: List.self)
 

@@ -5,8 +5,12 @@ import FileStoreClient
 /// `fscluster delete TABLE KEY…`: deletes one row.
 struct DeleteCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "delete", abstract: "Delete a row. Exits with 4 if it does not exist.",
-    discussion: "The key is written as for `fscluster get`.")
+    commandName: "delete", abstract: "Delete a row.",
+    discussion: """
+      Exits with 4 if the row does not exist.
+
+      The key is written as for `fscluster get`.
+      """)
 
   @OptionGroup var table: TableName
   @Argument(help: ArgumentHelp("The value of each primary key column.", valueName: "key")) var values: [String]

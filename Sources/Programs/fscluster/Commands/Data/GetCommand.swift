@@ -6,8 +6,10 @@ import FileStoreClient
 /// `fscluster get TABLE KEY…`: prints one row.
 struct GetCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "get", abstract: "Print a row. Exits with 4 if it does not exist.",
+    commandName: "get", abstract: "Print a row.",
     discussion: """
+      Exits with 4 if the row does not exist.
+
       Pass one argument for each key column, without any escaping. Put -- before values that start with a dash.
 
       Example: fscluster get orders eu 17 --json

@@ -6,7 +6,7 @@ import FileStoreClient
 /// `fscluster watch [TABLE]`: prints a change feed, or the changes of some keys.
 struct WatchCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "watch", abstract: "Print the changes of one table, or of all tables, as they are committed.",
+    commandName: "watch", abstract: "Print the changes of rows as they are committed.",
     discussion: """
       Each line is a JSON object: a row change, a created or dropped table, or a checkpoint. Pass the `resolved` of the \
       last checkpoint as --after to continue later. The command continues through node failures, and ends when its \

@@ -4,7 +4,7 @@ import FSAdmin
 /// `fscluster drain NODE`: keeps all leadership off a node until the drain job is cancelled.
 struct Drain: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Move all leadership off a node and keep it off.",
+    abstract: "Move all leaders off a node, for maintenance.",
     discussion: "Replicas stay on the node. Undo it with `fscluster jobs cancel`. A rerun waits for the same job.")
 
   @Argument(help: "The node.") var node: String

@@ -5,8 +5,11 @@ import FSInspect
 /// `fscluster dump --data DIR`: prints the rows of a stopped node. It needs no running cluster.
 struct Dump: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Print the rows in a stopped node's newest checkpoint as NDJSON.",
+    abstract: "Salvage rows from the data files of a stopped node.",
     discussion: """
+      The output is NDJSON, and is not a backup. For a running cluster, use `fscluster export`, `fscluster backup` or \
+      pg_dump.
+
       Prints the rows of the newest durable checkpoint, shard by shard. Log entries after the checkpoint are not applied: \
       they may include both acknowledged and unacknowledged writes, and only a quorum can tell them apart. Their range \
       is reported on standard error. A node writes a checkpoint after every 64 MiB of log.

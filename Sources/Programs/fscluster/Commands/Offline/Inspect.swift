@@ -5,8 +5,12 @@ import FSInspect
 /// `fscluster inspect --data DIR`: describes and checks the files of a stopped node, without modifying them.
 struct Inspect: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show a stopped node's superblocks, shards and log. Exits with 1 if data is damaged.",
-    discussion: "Reads every page reachable from the newest superblock, and every log block. Modifies nothing.")
+    abstract: "Describe the data files of a stopped node.",
+    discussion: """
+      Shows the superblocks, the shards and the log. Exits with 1 if data is damaged.
+
+      Reads every page reachable from the newest superblock, and every log block. Modifies nothing.
+      """)
 
   @OptionGroup var stopped: StoppedDataOptions
   @Option(help: "The lane to show.") var lane: UInt8 = 0

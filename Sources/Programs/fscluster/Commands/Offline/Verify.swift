@@ -5,8 +5,11 @@ import FSInspect
 /// `fscluster verify --data DIR`: checks all files of a stopped node for corruption, without modifying them.
 struct Verify: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Check a stopped node's files for corruption. Exits with 1 if a problem is found.",
+    abstract: "Check the data files of a stopped node for damage.",
     discussion: """
+      Exits with 1 if a problem is found. For a backup, use `fscluster backup verify`. For the tables of a running \
+      cluster, use `fscluster check`.
+
       Reads all pages reachable from both superblocks, every row, the bitmaps, the boot records, and the whole log as \
       recovery from either checkpoint would. Checks checksums, counts, the state hash and the directory's identity. \
       Modifies nothing. Each problem is reported with its file and offset. A torn write at the end of the log is \

@@ -5,8 +5,10 @@ import FSBackup
 /// `fscluster compliance`: checks the security settings of a running cluster (Docs/Operating/Compliance.md).
 struct Compliance: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Check a cluster's security settings, and say how to fix each finding. Exits with 3 if there is one.",
+    abstract: "Check the cluster's security settings.",
     discussion: """
+      Says how to fix each finding, and exits with 3 if there is one.
+
       The checks cover TLS, fault injection, encryption at rest, certificates, the audit log, roles, grants to PUBLIC, \
       tokens and backups. A check that cannot be completed is a finding too. Nothing is changed.
       """)

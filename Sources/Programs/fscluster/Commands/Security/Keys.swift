@@ -9,7 +9,7 @@ import FoundationEssentials
 /// `fscluster keys`: manages the encryption keys of nodes.
 struct Keys: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show or rotate the keys that encrypt nodes' data.", subcommands: [Show.self, List.self, Rotate.self])
+    abstract: "Show or rotate the keys that encrypt data at rest.", subcommands: [Show.self, List.self, Rotate.self])
 
   /// `fscluster keys list [NODE…]`
   struct List: ParsableCommand {
