@@ -272,12 +272,44 @@ class Data(CommandTest):
         def scan(*options):
             return [(row["a"], row["b"]) for row in self.json_lines("scan", "pairs", *options)]
 
-        self.assertEqual(scan("--prefix", "x,1"), [("x,1", -1), ("x,1", 1)])
+        self.assertEqual(scan("--json-keys", "--prefix", '"x,1"'), [("x,1", -1), ("x,1", 1)])
         self.assertEqual(scan("--prefix", "x", "--prefix", "1"), [("x", 1)])
         self.assertEqual(scan("--start", "", "--start", "1", "--end", "x", "--end", "1"), [("", 1), ("x", -1)])
         self.assertEqual(scan("--reverse", "--limit", "3"), [("x,1", 1), ("x,1", -1), ("x", 1)])
         self.assertEqual(scan("--prefix", "z"), [])
         self.assertEqual(self.json_lines("get", "pairs", "", "1"), [{"a": "", "b": 1}])
+
+    def test_every_command_takes_a_composite_key_with_commas(self):
+        self.create("joined", "a:int64", "b:text", "n:int64", key="a,b")
+        rows = [{"a": 7, "b": b, "n": 0} for b in ("1", "2,%", "3", "4")]
+        self.put("joined", *rows)
+        self.assertEqual(self.json_lines("get", "joined", "7,2%2C%25"), [rows[1]])
+        self.assertEqual(self.json_lines("get", "joined", "7", "2,%"), [rows[1]])
+        self.assertEqual(self.json_lines("scan", "joined", "--start", "7,2", "--end", "7,4"), rows[1:3])
+        watched = self.fscluster("watch", "joined", "--key", "7,3", "--snapshot", "--no-follow").stdout.splitlines()
+        self.assertEqual([line["after"] for line in map(json.loads, watched) if "op" in line], [rows[2]])
+        self.fscluster("increment", "joined", "7,1", "--by", '{"n":5}')
+        self.fscluster("delete", "joined", "7,2%2C%25")
+        self.fscluster("delete-range", "joined", "--start", "7,4")
+        self.assertEqual(self.stored("joined"), [{**rows[0], "n": 5}, rows[2]])
+        self.assertIn("%25", self.fscluster("get", "joined", "7,%", code=2).stderr)
+        self.fscluster("get", "joined", "7,1,1", code=2)
+
+    def test_a_split_takes_the_values_of_its_key_in_either_form(self):
+        self.create("cut", "a:int64", "b:text", key="a,b")
+        if self.cluster.call("GET", "/v1/shards?table=cut").json["shards"][0].get("colocation"):
+            self.fscluster("detach", "cut")
+        self.fscluster("split", "cut", "--at", "7,a%2Cb")
+        self.fscluster("split", "cut", "--at", "8", "--at", "c,d")
+        self.assertRegex(self.fscluster("shards", "cut").stdout, r"(?s)7,a%2Cb.*8,c%2Cd")
+
+    def test_a_bound_with_two_meanings_deletes_nothing(self):
+        self.create("regions", "a:text", "b:int64", key="a,b")
+        self.put("regions", {"a": "eu", "b": 30}, {"a": "x,y,z", "b": 1})
+        self.assertIn("repeat --end", self.fscluster("delete-range", "regions", "--end", "eu,20", code=2).stderr)
+        self.assertEqual(self.json_lines("get", "regions", "eu,30"), [{"a": "eu", "b": 30}])
+        # The key has only two columns.
+        self.assertEqual(self.json_lines("scan", "regions", "--prefix", "x,y,z"), [{"a": "x,y,z", "b": 1}])
 
     def test_the_text_form_is_a_table_without_control_characters(self):
         self.create("text", "k:int64", "value:text:nullable")

@@ -80,7 +80,10 @@ extension Table {
     bound.count >= keyOffset && keyComponentEnd(plans[keyColumns[0]].type, bound, from: keyOffset) != nil
   }
 
-  private func wrongCount(_ count: Int) -> Rejection {
-    invalidKey("The key columns are \(keyList), but \(count) values were given.")
+  /// The explanation for a key with the wrong number of values.
+  package func describeKeyMismatch(valueCount: Int) -> String {
+    "The key columns are \(keyList), but \(valueCount) \(valueCount == 1 ? "value was" : "values were") given."
   }
+
+  private func wrongCount(_ count: Int) -> Rejection { invalidKey(describeKeyMismatch(valueCount: count)) }
 }

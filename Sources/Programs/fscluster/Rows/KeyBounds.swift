@@ -14,10 +14,11 @@ struct KeyBounds: ParsableArguments {
   var isEmpty: Bool { prefix.isEmpty && start.isEmpty && end.isEmpty }
 
   /// Returns the parameters of a scan or a watch, each as `name=value`.
-  func parameters() throws(CommandError) -> [String] {
+  func parameters(for table: String, in cluster: Cluster) throws(CommandError) -> [String] {
     var parameters: [String] = []
-    for (name, values) in [("prefix_key", prefix), ("start_key", start), ("end_key", end)] where !values.isEmpty {
-      parameters.append("\(name)=\(try syntax.key(values).inQuery)")
+    for (name, values) in [("prefix", prefix), ("start", start), ("end", end)] where !values.isEmpty {
+      let bound = try syntax.bound(values, option: "--\(name)", of: table, in: cluster)
+      parameters.append("\(name)_key=\(bound.inQuery)")
     }
     return parameters
   }

@@ -1,4 +1,3 @@
-import ArgumentParser
 import FSAdmin
 import FSEncoding
 import FSImport
@@ -23,6 +22,22 @@ struct RowKey {
       }
       return value
     }
+  }
+
+  /// Reads values that are percent-encoded and separated by commas, as in a URL path and in the output of `fscluster shards`.
+  init(path: String) throws(CommandError) {
+    let parts = path.utf8.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
+    var decoded: [String] = []
+    for part in parts {
+      guard let bytes = Array(part).withUnsafeBytes(Percent.decode), let text = String(validating: bytes, as: UTF8.self)
+      else {
+        throw .usage(
+          "the key `\(Pretty.printable(path))` is not percent-encoded UTF-8",
+          next: "Write % as %25, or pass each key column as an argument of its own.")
+      }
+      decoded.append(text)
+    }
+    values = decoded
   }
 
   /// Takes the key from a JSON object. `label` names the row in an error.
@@ -54,18 +69,14 @@ struct RowKey {
   /// The percent-encoded value of a query parameter such as `prefix_key`.
   var inQuery: String { Percent.encode(JSONValue.array(values.map { .string($0) }).bytes) }
 
+  /// The form that `init(path:)` reads.
+  var inPath: String { values.map(URLText.encoded).joined(separator: ",") }
+
   /// Returns the row's path and query, in a form that no proxy rewrites (Docs/Decisions/0037).
   func target(in table: String, parameters: [String] = []) -> String {
-    let pathKey = Array(values.map(URLText.encoded).joined(separator: ",").utf8)
+    let pathKey = Array(inPath.utf8)
     let target = String(decoding: URLText.rowTarget(table: table, pathKey: pathKey), as: UTF8.self)
     guard !parameters.isEmpty else { return target }
     return target + (target.contains("?") ? "&" : "?") + parameters.joined(separator: "&")
   }
-}
-
-/// The option that selects how key values are written.
-struct KeySyntax: ParsableArguments {
-  @Flag(help: "Read each key value as JSON, for text that an argument cannot hold.") var jsonKeys = false
-
-  func key(_ arguments: [String]) throws(CommandError) -> RowKey { try RowKey(arguments: arguments, isJSON: jsonKeys) }
 }

@@ -107,7 +107,7 @@ final class RowTable {
   private func checkKeyCount(_ count: Int) throws {
     try checkHasKey()
     guard count == keyPositions.count else {
-      throw facade.invalidKey("The key columns are \(facade.keyList), but \(count) values were given.")
+      throw facade.invalidKey(facade.describeKeyMismatch(valueCount: count))
     }
   }
 

@@ -120,7 +120,7 @@ struct RowRequest {
   private static func keyValues(_ message: ProtoMessage, of table: Table) throws(Problem) -> [Value] {
     let values = try message.all(1)
     guard !values.isEmpty, values.count <= table.keyColumns.count else {
-      throw Problem(.invalidKey, "The key columns are \(table.keyList), but \(values.count) values were given.")
+      throw Problem(.invalidKey, table.describeKeyMismatch(valueCount: values.count))
     }
     return try zip(table.keyColumns, values).map { (index, bytes) throws(Problem) in
       let (value, column) = (try ProtoMessage(bytes, known: 9), table.description.columns[index])

@@ -21,10 +21,10 @@ struct DeleteCommand: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws(CommandError) {
-    let key = try syntax.key(values)
+    let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
+    let key = try syntax.key(values, of: table.name, in: cluster)
     let conditions: [Header] = ifMatch.map { [Header.ifMatch($0)] } ?? []
-    _ = try Cluster(scope.applied(to: connection.clientConfiguration())).write(
-      .delete, key, in: table.name, conditions: conditions)
+    _ = try cluster.write(.delete, key, in: table.name, conditions: conditions)
     Console.out(json ? Console.json(["result": "deleted"]) : "deleted")
   }
 }

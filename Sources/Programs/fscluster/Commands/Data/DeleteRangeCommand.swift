@@ -30,13 +30,14 @@ struct DeleteRangeCommand: ParsableCommand {
   }
 
   func run() throws(CommandError) {
-    var parameters = all ? ["all=true"] : try bounds.parameters()
+    let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
+    var parameters = all ? ["all=true"] : try bounds.parameters(for: table.name, in: cluster)
     if let limit { parameters.append("limit=\(limit)") }
     var request = ClientRequest(.delete, table.path + "/rows?" + parameters.joined(separator: "&"))
     request.usesIdempotencyKey = true
     request.timeoutMilliseconds = Self.timeoutMilliseconds
     request.attemptMilliseconds = Self.timeoutMilliseconds
-    let body = try Cluster(scope.applied(to: connection.clientConfiguration())).access(request).body
+    let body = try cluster.access(request).body
     guard !json else { return Console.write(body + "\n".utf8, to: 1) }
     body.withUnsafeBytes { text in
       let count = Pretty.count(Int(clamping: JSONPart(text)["deleted"]?.unsigned ?? 0), "row")

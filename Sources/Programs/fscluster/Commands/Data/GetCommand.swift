@@ -10,7 +10,8 @@ struct GetCommand: ParsableCommand {
     discussion: """
       Exits with 4 if the row does not exist.
 
-      Pass one argument for each key column, without any escaping. Put -- before values that start with a dash.
+      Pass one argument for each key column, without any escaping. Put -- before values that start with a dash. \
+      A key with several columns can also be one argument as in a URL path, such as eu,17.
 
       Example: fscluster get orders eu 17 --json
       """)
@@ -24,8 +25,10 @@ struct GetCommand: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws(CommandError) {
-    let target = try syntax.key(values).target(in: table.name, parameters: format.parameters())
-    let response = try Cluster(scope.applied(to: connection.clientConfiguration())).access(ClientRequest(.get, target))
+    let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
+    let key = try syntax.key(values, of: table.name, in: cluster)
+    let target = try key.target(in: table.name, parameters: format.parameters())
+    let response = try cluster.access(ClientRequest(.get, target))
     var output = RowOutput(isJSON: format.json)
     let version = response.version ?? ""
     let row: [UInt8] =

@@ -23,11 +23,13 @@ struct IncrementCommand: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws(CommandError) {
-    let path = table.path + "/row/increment?key=\(try syntax.key(values).inQuery)&create=\(create)"
+    let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
+    let key = try syntax.key(values, of: table.name, in: cluster)
+    let path = table.path + "/row/increment?key=\(key.inQuery)&create=\(create)"
     var request = ClientRequest(.post, path, body: Array(by.utf8))
     request.headers = ifMatch.map { [Header.ifMatch($0)] } ?? []
     request.usesIdempotencyKey = true
-    let response = try Cluster(scope.applied(to: connection.clientConfiguration())).access(request)
+    let response = try cluster.access(request)
     Console.write(response.body + "\n".utf8, to: 1)
   }
 }

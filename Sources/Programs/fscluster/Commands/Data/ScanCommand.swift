@@ -11,7 +11,8 @@ struct ScanCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "scan", abstract: "Print rows in key order.",
     discussion: """
-      For a composite key, repeat --prefix, --start or --end with the leading values. Rows are printed as they \
+      For a composite key, repeat --prefix, --start or --end with the leading values. If its first column is not \
+      text, the values can also be separated by commas, as in --start 7,1. Rows are printed as they \
       arrive, and the exit code is 0 only if the output is complete. A long scan may see concurrent writes; \
       `fscluster export` reads one snapshot.
 
@@ -33,9 +34,9 @@ struct ScanCommand: ParsableCommand {
   }
 
   func run() throws(CommandError) {
-    let range = try bounds.parameters() + (reverse ? ["order=desc"] : [])
     let columns = try format.parameters()
     let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
+    let range = try bounds.parameters(for: table.name, in: cluster) + (reverse ? ["order=desc"] : [])
     var output = RowOutput(isJSON: format.json)
     let wanted = limit ?? Int.max
     var count = 0

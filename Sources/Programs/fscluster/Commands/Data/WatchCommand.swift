@@ -10,7 +10,8 @@ struct WatchCommand: ParsableCommand {
     discussion: """
       Each line is a JSON object: a row change, a created or dropped table, or a checkpoint. Pass the `resolved` of the \
       last checkpoint as --after to continue later. The command continues through node failures, and ends when its \
-      table is dropped. For a composite key, repeat --key, --prefix, --start or --end with the leading values.
+      table is dropped. A key is written as for `fscluster get`, with --key before each argument, and a bound as for \
+      `fscluster scan`.
 
       Example: fscluster watch orders --snapshot
       """)
@@ -48,13 +49,14 @@ struct WatchCommand: ParsableCommand {
       table, bookmark ?? subscription, after, snapshot
     )
     options.follows = follow
-    let parameters = try key.isEmpty ? bounds.parameters() : ["key=\(bounds.syntax.key(key).inQuery)"]
-    if !parameters.isEmpty { options.selection = parameters }
     let configuration = try scope.applied(to: connection.clientConfiguration())
-    let (cluster, stream) = (
-      try Cluster(configuration),
-      try Self.reporting { () throws(FileStoreError) in try ChangeStream(configuration, options) }
-    )
+    let cluster = try Cluster(configuration)
+    if let table, !key.isEmpty {
+      options.selection = ["key=\(try bounds.syntax.key(key, of: table, in: cluster).inQuery)"]
+    } else if let table, !bounds.isEmpty {
+      options.selection = try bounds.parameters(for: table, in: cluster)
+    }
+    let stream = try Self.reporting { () throws(FileStoreError) in try ChangeStream(configuration, options) }
     var (checkpoint, acknowledgedAt) = (UInt64?.none, ContinuousClock.now)
     while let lines = try Self.reporting(stream.next) {
       Console.write(lines.flatMap { $0.json + [UInt8(ascii: "\n")] }, to: 1)

@@ -60,17 +60,26 @@ struct Shards: ParsableCommand {
 
 /// `fscluster split TABLE|SHARD --at KEY`
 struct Split: ParsableCommand {
-  static let configuration = CommandConfiguration(abstract: "Split a shard in two.")
+  static let configuration = CommandConfiguration(
+    abstract: "Split a shard in two.",
+    discussion: """
+      Write the key as in a URL path, which is how `fscluster shards` prints it, or repeat --at with the value of each \
+      leading key column.
+
+      Example: fscluster split orders --at eu,5000
+      """)
 
   @Argument(help: "A shard ID, or a table or index: [[database.]schema.]name.") var target: String
   @Option(
-    parsing: .unconditional,
-    help: ArgumentHelp("The new shard's first key or key prefix, written as in a URL path.", valueName: "key"))
-  var at: String
+    parsing: .unconditionalSingleValue,
+    help: ArgumentHelp("The new shard's first key or key prefix.", valueName: "key"))
+  var at: [String]
+  @OptionGroup var syntax: KeySyntax
   @OptionGroup var options: JobOptions
 
   func run() throws(CommandError) {
-    if let shard = UInt64(target) { return try options.perform("/v1/shards/\(shard)/split", ["at": at]) }
+    let boundary = try syntax.boundary(at)
+    if let shard = UInt64(target) { return try options.perform("/v1/shards/\(shard)/split", ["at": boundary]) }
     let cluster = try Cluster(options.connection.clientConfiguration())
     let shards = try cluster.decode(ShardList.self, "/v1/shards?table=" + URLText.encoded(target)).shards
     guard shards.first?.leaf == nil else {
@@ -81,7 +90,7 @@ struct Split: ParsableCommand {
     // Only the cluster can encode the key. A shard that does not contain it rejects the request, and starts no job.
     var rejection: ClientProblem?
     for shard in shards {
-      let request = Cluster.jobRequest(.post, "/v1/shards/\(shard.id)/split", ["at": at])
+      let request = Cluster.jobRequest(.post, "/v1/shards/\(shard.id)/split", ["at": boundary])
       let response = try cluster.response(to: request)
       guard let problem = response.problem else {
         return try options.finish(Cluster.decode(JobInfo.self, response.body, of: request.path), cluster)
