@@ -106,7 +106,10 @@ struct Split: ParsableCommand {
 struct Detach: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Move a colocated table to a shard of its own.",
-    discussion: "The table stays available. It cannot return to its colocation group.")
+    discussion: """
+      The table stays available. To return it to its colocation group, run `ALTER TABLE … RESET (colocation)` in SQL, which \
+      rewrites the table while its writers wait. See Docs/Operating/Groups.md.
+      """)
 
   @Argument(help: "The table or index: [[database.]schema.]name.") var table: String
   @OptionGroup var options: JobOptions
