@@ -582,8 +582,11 @@ class Logins(unittest.TestCase):
             self.assertEqual(session.execute("select current_user").fetchone(), ("dora",))
             self.assertRaises(psycopg.errors.SyntaxError, session.execute, f"alter role dora password '{PASSWORD}' oops oops")
         for user in ("dora", "missing"):
-            with self.assertRaisesRegex(psycopg.OperationalError, f'password authentication failed for user "{user}"'):
+            with self.assertRaisesRegex(psycopg.OperationalError, f'password authentication failed for user "{user}"') as caught:
                 postgres.connect(cluster, 2, user=user, password="wrong")
+            self.assertNotIn("token", str(caught.exception))
+        with self.assertRaisesRegex(psycopg.OperationalError, "The role has no password"):
+            postgres.connect(cluster, 2, user=role("monitor"), password="wrong")
         dora = client(basic("dora", PASSWORD), 3)
         self.assertEqual(dora.get(1), 1)
         self.assertEqual(status(dora, "POST", "/v1/tokens", {"user": "admin"}), 403)

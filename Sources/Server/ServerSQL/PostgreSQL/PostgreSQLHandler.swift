@@ -184,6 +184,12 @@ final class PostgreSQLHandler {
     case .started(let request): return try chooseMethod(request, since: start, state, connection)
     case .password(let password, let request):
       state.credentials = .token(Array("Bearer ".utf8) + password)
+      // Every token has this prefix. Any other text was meant as a password.
+      guard password.starts(with: "fst".utf8) || Self.requestsToken(request) else {
+        var error = rejectLogin(request, "The role has no password.", state, connection)
+        error.hint = "Set one with `fscluster users passwd`, or give a token from `fscluster token` as the password."
+        throw error
+      }
       return try logIn(request, state, connection)
     case .scram(let message, let request):
       guard case .scram(let exchange) = state.credentials else {
@@ -205,10 +211,7 @@ final class PostgreSQLHandler {
       }
       guard outcome != .pending else { return .awaitsPassword }
       guard outcome == .accepted, let signature else {
-        var error = rejectLogin(request, outcome == .throttled ? Problem.throttledLogin.detail : nil, state, connection)
-        error.hint =
-          "To log in with a token, the role must exist. If it has a password, set PGOPTIONS=\"-c \(Self.authenticationParameter)=token\"."
-        throw error
+        throw rejectLogin(request, outcome == .throttled ? Problem.throttledLogin.detail : nil, state, connection)
       }
       state.handshake?.finishScram(signature)
       return try logIn(request, state, connection)
@@ -249,14 +252,16 @@ final class PostgreSQLHandler {
     else { return .awaitsPolicy }
     if case .client = connection.transport.identity { return try logIn(request, state, connection) }
     let role = access.lease.policy.role(named: request.user)
-    if role != nil && role?.password == nil
-      || request.parameters.contains(where: { $0 == (Self.authenticationParameter, "token") })
-    {
+    if role != nil && role?.password == nil || Self.requestsToken(request) {
       state.handshake?.requestPassword()
     } else {
       state.handshake?.requestScram(certificateHash: connection.transport.channelBinding)
     }
     return .handled
+  }
+
+  private static func requestsToken(_ request: StartupRequest) -> Bool {
+    request.parameters.contains { $0 == (Self.authenticationParameter, "token") }
   }
 
   /// Returns why the connection's token or certificate does not identify `user` now.

@@ -14,6 +14,9 @@ struct Token: ParsableCommand {
     discussion: """
       A token is signed with DIR/ca/clients.key if that key is on this machine. Otherwise the cluster issues it, to a \
       superuser or to a user who has logged in with a password. The user must exist when the token is used.
+
+      In psql, give the token as the password. If the user also has a password, set \
+      PGOPTIONS='-c filestore.authentication=token'.
       """)
 
   @Option(help: ArgumentHelp("The user that the token identifies.", valueName: "name")) var user: String?
