@@ -195,7 +195,8 @@ package final class Binder {
     case .modification(let modification):
       return try bind(pinningTarget(of: modification), in: scope, isTopLevel: isTopLevel)
     case .unsupported(let error): throw error
-    default: throw SQLError.unsupported("this kind of statement in this place")
+    case .definition(let definition): throw SQLError.unsupported("\(definition.tag) inside another statement")
+    default: throw SQLError.unsupported("a utility statement inside another statement")
     }
   }
 

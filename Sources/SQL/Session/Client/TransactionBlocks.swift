@@ -125,7 +125,7 @@ final class TransactionBlocks {
       // As in PostgreSQL, a transaction that cannot be prepared is rolled back. Clients then send no ROLLBACK.
       guard status == .inBlock else { return try end(commits: false, chains: false) }
       rollBack()
-      throw SQLError.unsupported("a prepared transaction", hint: "The transaction was rolled back.")
+      throw SQLError.unsupported("PREPARE TRANSACTION", hint: "The transaction was rolled back.")
     case .savepoint(let name):
       try requireBlock("SAVEPOINT")
       guard session.openTransaction().savepointCount < Self.savepointsMax else {

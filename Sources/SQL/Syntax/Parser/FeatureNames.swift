@@ -4,6 +4,11 @@ import FSCPgQuery
 enum FeatureNames {
   /// Names a statement, a clause or a kind of expression.
   static func name(of node: Parser.Node) -> String {
+    if node.pointee.node_case == PG_QUERY__NODE__NODE_DEFINE_STMT {
+      let kind = node.pointee.define_stmt.pointee.kind
+      guard kind == PG_QUERY__OBJECT_TYPE__OBJECT_TYPE else { return "CREATE " + name(of: kind) }
+      return "CREATE TYPE for a base type or a shell type"
+    }
     let field = String(cString: fs_pg_node_name(node))
     return nodes[field] ?? field.split(separator: "_").filter { $0 != "stmt" }.joined(separator: " ").uppercased()
   }
@@ -41,7 +46,7 @@ enum FeatureNames {
     "alter_table_space_options_stmt": "ALTER TABLESPACE",
     "alter_tsconfiguration_stmt": "ALTER TEXT SEARCH CONFIGURATION",
     "alter_tsdictionary_stmt": "ALTER TEXT SEARCH DICTIONARY",
-    "alter_type_stmt": "ALTER TYPE … SET",
+    "alter_type_stmt": "ALTER TYPE … SET (…)",
     "check_point_stmt": "CHECKPOINT",
     "composite_type_stmt": "a composite type",
     "create_am_stmt": "CREATE ACCESS METHOD",
@@ -52,7 +57,6 @@ enum FeatureNames {
     "create_op_family_stmt": "CREATE OPERATOR FAMILY",
     "create_plang_stmt": "CREATE LANGUAGE",
     "create_table_space_stmt": "CREATE TABLESPACE",
-    "define_stmt": "CREATE of a base type, or of a parser or a template for text search,",
     "drop_table_space_stmt": "DROP TABLESPACE",
     "multi_assign_ref": "assigning to several columns in this place",
     "range_table_func": "XMLTABLE",
@@ -85,6 +89,7 @@ enum FeatureNames {
     "AddOf": "OF",
     "AlterColumnGenericOptions": "ALTER COLUMN … OPTIONS",
     "ChangeOwner": "OWNER TO together with other actions",
+    "ColumnDefault": "ALTER COLUMN … SET DEFAULT or DROP DEFAULT",
     "DetachPartitionFinalize": "DETACH PARTITION … FINALIZE",
     "DropCluster": "SET WITHOUT CLUSTER",
     "DropInherit": "NO INHERIT",

@@ -56,7 +56,10 @@ extension Parser {
       let set = node.alter_system_stmt.pointee.setstmt.pointee
       let name = string(set.name) ?? ""
       guard ["audit_log", "audit_retention", "audit_fail_closed"].contains(name) else {
-        throw unsupported("ALTER SYSTEM for a parameter other than those of the audit log")
+        throw SQLError.unsupported(
+          name.isEmpty ? "ALTER SYSTEM RESET ALL" : "ALTER SYSTEM for the parameter \"\(name)\"",
+          hint:
+            "It sets only those of the audit log. Use ALTER DATABASE … SET, ALTER ROLE … SET or `fscluster settings`.")
       }
       let values = try words(set.n_args, set.args)
       guard name == "audit_log" else {

@@ -58,7 +58,8 @@ extension Parser {
     if let name = try OperatorParser.name(type, node) { return .operatorOrCast(name) }
     if let kind = addOnKind(type) { return .addOn(kind, try addOnName(node)) }
     if isRoutine(type), let node { return .routine(try routineName(node.pointee.object_with_args.pointee, type)) }
-    return .object(Syntax.Object(kind: try kind(type, in: "ALTER EXTENSION with"), name: try name(parts(node))))
+    return .object(
+      Syntax.Object(kind: try kind(type, in: "ALTER EXTENSION … ADD or DROP"), name: try name(parts(node))))
   }
 
   private static func statistics(_ create: PgQuery__CreateStatsStmt) throws -> Syntax.Statistics {

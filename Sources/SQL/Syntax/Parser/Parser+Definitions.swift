@@ -16,7 +16,7 @@ extension Parser {
     case PG_QUERY__NODE__NODE_CREATE_TABLE_AS_STMT:
       let create = node.create_table_as_stmt.pointee
       guard create.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else {
-        throw unsupported("a materialized view in this place")
+        throw unsupported("CREATE MATERIALIZED VIEW inside another statement")
       }
       let query: Syntax.TableSource =
         switch try statement(create.query) {
@@ -86,18 +86,22 @@ extension Parser {
     case PG_QUERY__NODE__NODE_ALTER_OWNER_STMT:
       let alter = node.alter_owner_stmt.pointee
       return .setOwner(
-        try object(alter.object_type, alter.relation, alter.object), role(alter.newowner))
+        try object(alter.object_type, alter.relation, alter.object, for: "OWNER TO"), role(alter.newowner))
     case PG_QUERY__NODE__NODE_ALTER_OBJECT_SCHEMA_STMT:
       let alter = node.alter_object_schema_stmt.pointee
       return .setSchema(
-        try object(alter.object_type, alter.relation, alter.object, ifExists: alter.missing_ok),
+        try object(alter.object_type, alter.relation, alter.object, ifExists: alter.missing_ok, for: "SET SCHEMA"),
         string(alter.newschema) ?? "")
     case PG_QUERY__NODE__NODE_REINDEX_STMT:
       let reindex = node.reindex_stmt.pointee
       let options = try options(reindex.n_params, reindex.params)
-      guard reindex.kind != PG_QUERY__REINDEX_OBJECT_TYPE__REINDEX_OBJECT_SYSTEM,
-        options.allSatisfy({ $0.name == "concurrently" && $0.values.isEmpty })
-      else { throw unsupported("REINDEX of the system tables, or with options") }
+      guard reindex.kind != PG_QUERY__REINDEX_OBJECT_TYPE__REINDEX_OBJECT_SYSTEM else {
+        throw unsupported("REINDEX SYSTEM")
+      }
+      if let other = options.first(where: { $0.name != "concurrently" || !$0.values.isEmpty }) {
+        let words: [String] = [other.name.uppercased()] + other.values
+        throw unsupported("REINDEX (\(words.joined(separator: " ")))")
+      }
       guard let relation = reindex.relation else {
         let isDatabase = reindex.kind == PG_QUERY__REINDEX_OBJECT_TYPE__REINDEX_OBJECT_DATABASE
         return .reindexAll(string(reindex.name) ?? "", isDatabase: isDatabase, isConcurrent: !options.isEmpty)
@@ -112,32 +116,39 @@ extension Parser {
   private static func alterRelation(_ alter: PgQuery__AlterTableStmt) throws -> Syntax.Definition {
     if let definition = try alterPartition(alter) { return definition }
     let changes = nodes(alter.n_cmds, alter.cmds).map(\.pointee.alter_table_cmd.pointee)
+    let command = "ALTER " + FeatureNames.name(of: alter.objtype)
+    func tableChanges() throws -> [Syntax.TableChange] { try changes.map { try tableChange($0, in: command) } }
+    func target(for action: String) throws -> Syntax.Object {
+      try object(alter.objtype, alter.relation, nil, ifExists: alter.missing_ok, for: action)
+    }
     if alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TYPE {
       let cascades = changes.allSatisfy { $0.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE }
-      return .type(.alterComposite(try name(alter.relation), try changes.map(tableChange), cascades: cascades))
+      return .type(.alterComposite(try name(alter.relation), try tableChanges(), cascades: cascades))
     }
     if changes.count == 1, changes[0].subtype == PG_QUERY__ALTER_TABLE_TYPE__AT_ChangeOwner {
-      return .setOwner(
-        try object(alter.objtype, alter.relation, nil, ifExists: alter.missing_ok),
-        role(changes[0].newowner))
+      return .setOwner(try target(for: "OWNER TO"), role(changes[0].newowner))
     }
-    if case let hints = try changes.compactMap(hintChange), hints.count == changes.count {
-      return .alterHints(try object(alter.objtype, alter.relation, nil, ifExists: alter.missing_ok), hints)
-    }
+    let hints: [Syntax.HintChange?] = try changes.map(hintChange)
+    let firstOther: Int? = hints.firstIndex { $0 == nil }
+    let action = FeatureNames.name(of: changes[firstOther ?? 0].subtype)
+    if firstOther == nil { return .alterHints(try target(for: action), hints.compactMap { $0 }) }
     if alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_VIEW || alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_MATVIEW {
-      let view = try object(alter.objtype, alter.relation, nil, ifExists: alter.missing_ok)
-      return .view(.alter(view, try changes.map(tableChange)))
+      return .view(.alter(try target(for: action), try tableChanges()))
     }
     guard alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else {
-      throw unsupported("this form of ALTER " + FeatureNames.name(of: alter.objtype))
+      throw unsupported("\(command) … \(action)")
     }
-    return .alterTable(try name(alter.relation), try changes.map(tableChange), ifExists: alter.missing_ok != 0)
+    return .alterTable(try name(alter.relation), try tableChanges(), ifExists: alter.missing_ok != 0)
   }
 
-  static func kind(_ type: PgQuery__ObjectType, in command: String) throws -> Syntax.ObjectKind {
+  /// `command` and `action` are the words before and after the kind of object. The error names both, because other forms of the
+  /// command may be supported.
+  static func kind(_ type: PgQuery__ObjectType, in command: String, for action: String? = nil) throws
+    -> Syntax.ObjectKind
+  {
     let keywords = FeatureNames.name(of: type)
     guard let kind = Syntax.ObjectKind(rawValue: keywords.asciiLowercased) else {
-      throw unsupported("\(command) \(keywords)")
+      throw unsupported("\(command) \(keywords)" + (action.map { " … \($0)" } ?? ""))
     }
     return kind
   }
@@ -152,10 +163,11 @@ extension Parser {
 
   private static func object(
     _ type: PgQuery__ObjectType, _ relation: UnsafeMutablePointer<PgQuery__RangeVar>?, _ node: Node?,
-    ifExists: Int32 = 0
+    ifExists: Int32 = 0, for action: String
   ) throws -> Syntax.Object {
     Syntax.Object(
-      kind: try kind(type, in: "ALTER"), name: try relation.map(name) ?? name(parts(node)), ifExists: ifExists != 0)
+      kind: try kind(type, in: "ALTER", for: action), name: try relation.map(name) ?? name(parts(node)),
+      ifExists: ifExists != 0)
   }
 
   private static func rename(_ rename: PgQuery__RenameStmt) throws -> Syntax.Definition {
@@ -164,16 +176,22 @@ extension Parser {
     var target: Syntax.Object
     switch rename.rename_type {
     case PG_QUERY__OBJECT_TYPE__OBJECT_SCHEMA: target = Syntax.Object(kind: .schema, name: Syntax.Name(name: old))
+    case PG_QUERY__OBJECT_TYPE__OBJECT_ROLE:
+      throw SQLError.unsupported(
+        "ALTER ROLE … RENAME TO",
+        hint: "Create a role with the new name, grant it the same privileges, and run REASSIGN OWNED.")
     case PG_QUERY__OBJECT_TYPE__OBJECT_DOMCONSTRAINT:
       target = Syntax.Object(kind: .domain, name: try name(parts(rename.object)), part: .constraint(old))
     case PG_QUERY__OBJECT_TYPE__OBJECT_COLUMN, PG_QUERY__OBJECT_TYPE__OBJECT_ATTRIBUTE:
-      target = try object(rename.relation_type, rename.relation, nil, ifExists: rename.missing_ok)
+      target = try object(rename.relation_type, rename.relation, nil, ifExists: rename.missing_ok, for: "RENAME COLUMN")
       target.part = .column(old)
       target.cascades = rename.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE
     case PG_QUERY__OBJECT_TYPE__OBJECT_TABCONSTRAINT:
       target = Syntax.Object(
         kind: .table, name: try name(rename.relation), part: .constraint(old), ifExists: rename.missing_ok != 0)
-    default: target = try object(rename.rename_type, rename.relation, rename.object, ifExists: rename.missing_ok)
+    default:
+      target = try object(
+        rename.rename_type, rename.relation, rename.object, ifExists: rename.missing_ok, for: "RENAME TO")
     }
     return .rename(target, to: new)
   }

@@ -246,7 +246,7 @@ extension Parser {
         return .set(string(set.name) ?? "", values: nil)
       }
       guard case .set(let name, let values, _, _) = try statement(clause.arg) else {
-        throw unsupported("this form of SET in a function", clause.location)
+        throw unsupported("SET TRANSACTION in the definition of a function", clause.location)
       }
       guard let name, let values else { return .reset(name) }
       return .set(name, values: values)

@@ -26,7 +26,9 @@ extension Parser {
       return .discard(["ALL", "PLANS", "SEQUENCES", "TEMP"][Int(node.discard_stmt.pointee.target.rawValue) - 1])
     case PG_QUERY__NODE__NODE_LOAD_STMT:
       let file = string(node.load_stmt.pointee.filename)?.split(separator: "/").last
-      guard file == "pg_hint_plan" || file == "pg_hint_plan.so" else { throw unsupported(pointer) }
+      guard file == "pg_hint_plan" || file == "pg_hint_plan.so" else {
+        throw unsupported("LOAD of a library other than pg_hint_plan")
+      }
       return .load
     case PG_QUERY__NODE__NODE_PREPARE_STMT:
       let prepare = node.prepare_stmt.pointee
@@ -98,7 +100,8 @@ extension Parser {
     case PG_QUERY__TRANSACTION_STMT_KIND__TRANS_STMT_RELEASE: return .release(savepoint)
     case PG_QUERY__TRANSACTION_STMT_KIND__TRANS_STMT_ROLLBACK_TO: return .rollbackTo(savepoint)
     case PG_QUERY__TRANSACTION_STMT_KIND__TRANS_STMT_PREPARE: return .prepare
-    default: throw unsupported("a prepared transaction")
+    case PG_QUERY__TRANSACTION_STMT_KIND__TRANS_STMT_COMMIT_PREPARED: throw unsupported("COMMIT PREPARED")
+    default: throw unsupported("ROLLBACK PREPARED")
     }
   }
 

@@ -224,7 +224,8 @@ extension Parser {
     Syntax.Identity(isAlways: string(item.generated_when) == "a", options: try options(item.n_options, item.options))
   }
 
-  static func tableChange(_ change: PgQuery__AlterTableCmd) throws -> Syntax.TableChange {
+  /// `command` begins the error for an unsupported action, as in `ALTER VIEW`.
+  static func tableChange(_ change: PgQuery__AlterTableCmd, in command: String) throws -> Syntax.TableChange {
     if let modeChange = triggerModeChange(change) { return modeChange }
     if let security = PolicyParser.change(change) { return .rowSecurity(security) }
     let name = string(change.name) ?? ""
@@ -252,11 +253,11 @@ extension Parser {
       let item = change.def.pointee.constraint.pointee
       return .alterConstraint(
         string(item.conname) ?? "", isDeferrable: item.deferrable != 0, isInitiallyDeferred: item.initdeferred != 0)
-    default: return .alterColumn(name, try columnChange(change))
+    default: return .alterColumn(name, try columnChange(change, in: command))
     }
   }
 
-  private static func columnChange(_ change: PgQuery__AlterTableCmd) throws -> Syntax.ColumnChange {
+  private static func columnChange(_ change: PgQuery__AlterTableCmd, in command: String) throws -> Syntax.ColumnChange {
     switch change.subtype {
     case PG_QUERY__ALTER_TABLE_TYPE__AT_AlterColumnType:
       let definition = change.def.pointee.column_def.pointee
@@ -273,7 +274,7 @@ extension Parser {
     case PG_QUERY__ALTER_TABLE_TYPE__AT_SetExpression: return .setExpression(try expression(change.def))
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropExpression: return .dropExpression(ifExists: change.missing_ok != 0)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropIdentity: return .dropIdentity(ifExists: change.missing_ok != 0)
-    default: throw unsupported("ALTER TABLE … " + FeatureNames.name(of: change.subtype))
+    default: throw unsupported("\(command) … " + FeatureNames.name(of: change.subtype))
     }
   }
 

@@ -83,7 +83,9 @@ extension Parser {
     case PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE, PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY,
       PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN, PG_QUERY__CONSTR_TYPE__CONSTR_EXCLUSION:
       throw SQLError(.syntaxError, "a domain can only have NOT NULL and CHECK constraints", at: Int(item.location))
-    default: throw unsupported("this clause for a domain", item.location)
+    case PG_QUERY__CONSTR_TYPE__CONSTR_IDENTITY, PG_QUERY__CONSTR_TYPE__CONSTR_GENERATED:
+      throw unsupported("GENERATED in a domain", item.location)
+    default: throw unsupported("DEFERRABLE or INITIALLY in a domain", item.location)
     }
   }
 

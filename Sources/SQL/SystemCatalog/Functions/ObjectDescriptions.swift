@@ -38,7 +38,7 @@ extension NameResolver {
       names += table.checks.filter { $0.oid == oid }.map { $0.name }
       names += table.foreignKeys.filter { $0.oid == oid }.map { $0.name }
       return names.first.map { "constraint \($0) on table \(displayName(Relation.table(table)))" }
-    default: throw SQLError.unsupported("describing this kind of object")
+    default: throw SQLError.unsupported("describing an object of the system table with OID \(list)")
     }
   }
 
