@@ -114,6 +114,20 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     #expect(history.cpuTimeMax == .milliseconds(70))
   }
 
+  @Test func aShortWaitForTheCPUIsNoWarning() {
+    func isWarning(_ milliseconds: UInt64, cpu: UInt64) -> Bool {
+      let duration = Nanoseconds.milliseconds(milliseconds)
+      return StallHistory.isWarning(
+        Stall(
+          began: at(0), duration: duration, activity: .phase(.wait), activityTime: duration, cpuTime: .milliseconds(cpu)
+        ))
+    }
+    #expect(!isWarning(999, cpu: 1))
+    #expect(isWarning(1000, cpu: 1))
+    #expect(!isWarning(99, cpu: 99))
+    #expect(isWarning(100, cpu: 99))
+  }
+
   @Test mutating func longStallsAreKeptForAMinute() {
     _ = record(at: 0, 99)
     _ = record(at: 1000, 100)

@@ -12,6 +12,8 @@ struct StallHistory {
 
   /// A stall of this length uses up a third of the shortest election timeout.
   static let longTime = Nanoseconds.milliseconds(100)
+  /// A busy machine delays every thread for shorter times, so only this is a warning if the thread was not running.
+  static let longWaitTime = Nanoseconds.seconds(1)
   /// How long a long stall is kept, and how often a stall is logged.
   static let period = Nanoseconds.seconds(60)
   static let recentMax = 100
@@ -26,6 +28,9 @@ struct StallHistory {
   private var longStalls = Deque<Stall>()
   private var lastLogged: Stall?
   private var unloggedCount = 0
+
+  /// Returns whether the log line of a stall is a warning.
+  static func isWarning(_ stall: Stall) -> Bool { stall.duration >= (stall.cause == .cpu ? longTime : longWaitTime) }
 
   /// Records a stall. If it is to be logged, returns the number of stalls that were not logged before it.
   ///

@@ -79,9 +79,10 @@ final class StallMonitor {
       "duration_ms": "\(stall.duration.wholeMilliseconds)",
     ]
     if !stack.isEmpty { fields["stack"] = "\(stack.joined(separator: " < "))" }
+    if stall.cause == .offCPU { fields["hint"] = "the thread was not running; look for other load on this machine" }
     if unlogged > 0 { fields["suppressed_lines"] = "\(unlogged)" }
     log.log(
-      level: stall.duration >= StallHistory.longTime ? .warning : .info, "the event loop stalled", metadata: fields)
+      level: StallHistory.isWarning(stall) ? .warning : .info, "the event loop stalled", metadata: fields)
   }
 
   /// Returns the member `stalls` of `GET /v1/diagnostics`, as JSON objects.
