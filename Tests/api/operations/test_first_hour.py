@@ -54,6 +54,15 @@ class DevelopmentMode(Case):
         [self.port] = free_ports(1)
         self.address = f"127.0.0.1:{self.port}"
 
+    def test_a_join_logs_no_warning_before_the_new_node_has_had_time_to_start(self):
+        _, text = self.start(FILESTORED, "--dev", "--address", self.address, "--log", "info")
+        [terminal] = self.place.glob("terminal-*")
+        fscluster = f"{printed('Shell', text)}; {FSCLUSTER}"
+        self.addCleanup(self.shell, f"{fscluster} stop")
+        self.shell(f"{fscluster} join --address 127.0.0.1:{free_ports(1)[0]}")
+        # On a very slow machine, a warning can follow.
+        self.assertNotIn("warning", re.findall(r"(\w+) cannot reach a peer", terminal.read_text())[:1])
+
     def test_psql_connects_with_what_was_printed_also_after_a_restart(self):
         node, text = self.start(FILESTORED, "--dev", "--address", self.address, "--data", "it's mine", "--zone", "desk")
         psql, password = printed("SQL", text), printed("Password", text)

@@ -24,6 +24,9 @@ final class Link {
   private static let openTime = Nanoseconds.seconds(3)
   /// How long to wait for the TCP handshake while other addresses remain to be tried.
   private static let connectTime = Nanoseconds.seconds(1)
+  /// A node is recorded before its process starts, and the nodes of a cluster start one after another. So a peer that this link has
+  /// never reached gets this long before its absence is a warning.
+  private static let peerStartTime = Nanoseconds.seconds(30)
   private static let backoffMin = Nanoseconds.milliseconds(20)
   private static let backoffMax = Nanoseconds.milliseconds(500)
 
@@ -65,7 +68,8 @@ final class Link {
   private var lastReceived = Instant.zero
   private var lastPing = Instant.zero
   /// The addresses whose failure has been logged since the link was last open.
-  private var loggedFailures: [SocketAddress] = []
+  private var loggedFailures: [(address: SocketAddress, level: Logger.Level)] = []
+  private var firstFailureAt = Instant.never
   private var isLeaving = false
   private(set) var opens: UInt64 = 0
   private(set) var dropped: UInt64 = 0
@@ -101,7 +105,7 @@ final class Link {
     self.candidates = candidates
     guard rotation.update(candidates.names.flatMap(resolver.addresses)) else { return }
     retryAt = now
-    loggedFailures.removeAll { !rotation.addresses.contains($0) }
+    loggedFailures.removeAll { !rotation.addresses.contains($0.address) }
   }
 
   /// Reconnects if the link leads to an incarnation that the node directory does not name. Call when there is a sign of
@@ -303,16 +307,24 @@ final class Link {
       log.warning("lost the connection to a peer", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
       for lane in lanes { inbox.put(.linkClosed(lane)) }
       rotation.beginRound()
-    } else if let address, !loggedFailures.contains(address) {
-      loggedFailures.append(address)
-      log.warning(
-        "cannot reach a peer; retrying",
-        metadata: ["peer": "\(peer)", "address": "\(address)", "reason": "\(reason)"])
+    } else if let address {
+      logFailure(at: address, reason, now)
     }
     state = .closing
     retryAt = endsRound ? now + backoff : now
     if endsRound { backoff = min(Nanoseconds(backoff.rawValue * 2), Self.backoffMax) }
     settle(now)
+  }
+
+  /// Logs a failed attempt, once for each address and level.
+  private func logFailure(at address: SocketAddress, _ reason: String, _ now: Instant) {
+    firstFailureAt = min(firstFailureAt, now)
+    let level: Logger.Level = opens == 0 && now < firstFailureAt + Self.peerStartTime ? .info : .warning
+    guard !loggedFailures.contains(where: { $0.address == address && $0.level == level }) else { return }
+    loggedFailures.append((address, level))
+    log.log(
+      level: level, "cannot reach a peer; retrying",
+      metadata: ["peer": "\(peer)", "address": "\(address)", "reason": "\(reason)"])
   }
 
   /// Releases the old socket once no operation is in flight. The link then waits to reconnect or is closed.
