@@ -29,7 +29,6 @@
 //   FileStore does not implement from one that does not exist (Docs/Decisions/0075).
 // - Routines/ and Types/: the descriptors and lookups of the functions, aggregates and types that users define.
 // - Views/: the options of views, materialized views, and the binder's decisions about a stored definition.
-// - Patterns/: whether a routine can reach a regular expression.
 // - Expiry/: the columns by which rows expire, and their indexes.
 // - Rewrites/: the requests and the new storage of online rewrites.
 // - Subscriptions/: the stored state of subscriptions.

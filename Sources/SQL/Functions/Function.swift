@@ -16,9 +16,9 @@ import FSVectors
   }
 
   package struct Traits: OptionSet, Sendable {
-    package let rawValue: UInt8
+    package let rawValue: UInt16
 
-    package init(rawValue: UInt8) { self.rawValue = rawValue }
+    package init(rawValue: UInt16) { self.rawValue = rawValue }
 
     /// Other modules would call the standard library's generic form.
     package func contains(_ member: Traits) -> Bool { rawValue & member.rawValue == member.rawValue }
@@ -39,6 +39,9 @@ import FSVectors
     package static let checksDomains = Traits(rawValue: 64)
     /// The body runs statements, as a user-defined function of the same volatility may.
     package static let runsStatements = Traits(rawValue: 128)
+    /// The body matches a regular expression that it makes from the second argument. The result then depends on the collation, and on
+    /// the version of regular expressions (Docs/Decisions/0381).
+    package static let matchesPattern = Traits(rawValue: 256)
   }
 
   package let name: String
@@ -283,6 +286,11 @@ package struct FunctionTable: Sendable {
   /// Returns all signatures with this name.
   package func named(_ name: String) -> [Function] { functions[name] ?? [] }
 
+  /// Returns the signatures that pass a test, sorted by name.
+  package func all(where isIncluded: (Function) -> Bool) -> [Function] {
+    functions.filter { $0.value.contains(where: isIncluded) }.keys.sorted().flatMap { named($0).filter(isIncluded) }
+  }
+
   /// Adds signatures that release 1.1 lacks. If PostgreSQL 15 lacks one too, a user's routine takes precedence (`CallResolver`).
   package mutating func addNew(_ addFunctions: (inout FunctionTable) -> Void) {
     let wasAddingNew = exchange(&isAddingNew, with: true)
@@ -325,14 +333,15 @@ package struct FunctionTable: Sendable {
 
   /// Adds a set-returning function that computes all its rows at once.
   package mutating func addRows(
-    _ names: String, _ parameters: [SQLType], _ result: SQLType, fields: [Field] = [], optional: Int = 0,
+    _ names: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Function.Traits = [], fields: [Field] = [],
+    optional: Int = 0,
     _ rows: @escaping @Sendable (Call) throws -> [[Datum]]
   ) {
     let body = Function.Body.rows(fields: fields) { call in
       var iterator = try rows(call).makeIterator()
       return { iterator.next() }
     }
-    add(names, parameters, result, optional: optional, body: body)
+    add(names, parameters, result, traits, optional: optional, body: body)
   }
 
   private mutating func addComparisons() {

@@ -29,7 +29,7 @@
 // - Returning/: `old` and `new` in RETURNING.
 // - Queries/: grouping, SEARCH and CYCLE, sampling, and the locks of subqueries, which all become ordinary nodes.
 // - Routines/ and Variables/: calls of users' functions, aggregates and operators, and the variables of a routine.
-// - Patterns/: keeps stored expressions at their version of regular expressions.
+// - Patterns/: keeps stored expressions at their version of regular expressions, and finds the routines that can reach one.
 // - Inlining/: replaces calls of functions in SQL by their bodies.
 // - Triggers/: the arguments of a trigger function, and the rules for triggers.
 // - SystemColumns/: `tableoid`, `ctid`, `xmin` and `xmax`.

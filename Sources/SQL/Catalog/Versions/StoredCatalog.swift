@@ -23,7 +23,7 @@ package final class StoredCatalog: Sendable {
   package let storedHints: [StoredHint]?
   let index: CatalogIndex
   /// The answers of `PatternSearch`, by routine. Never iterated.
-  let matchingRoutines = SessionMutex<[OID: Bool]>([:])
+  package let matchingRoutines = SessionMutex<[OID: Bool]>([:])
   private let statisticsByTable: SortedMap<OID, CatalogObject>
 
   package static let empty: StoredCatalog = {
@@ -185,6 +185,9 @@ package final class StoredCatalog: Sendable {
   package func row(of oid: OID) -> [UInt8]? { index[oid]?.row?.bytes() }
 
   package func routine(_ oid: OID) -> RoutineDescriptor? { index[oid]?.routine }
+
+  /// Returns an object as it is stored, with the types of the catalog only as OIDs.
+  package func entry(_ oid: OID) -> CatalogEntry? { index[oid]?.entry }
 
   package func hasObject(_ oid: OID) -> Bool { index[oid] != nil }
 

@@ -7,7 +7,8 @@ extension FunctionTable {
   mutating func addCitextOperators() {
     for symbol in ["~", "!~", "~~", "!~~"] {
       for pattern in [SQLType.citext, .text] {
-        add("\(symbol) \(symbol)*", [.citext, pattern], .bool, body: textFunction(symbol + "*", arity: 2).body)
+        let caseless = textFunction(symbol + "*", arity: 2)
+        add("\(symbol) \(symbol)*", [.citext, pattern], .bool, caseless.traits, body: caseless.body)
       }
     }
   }
@@ -40,7 +41,7 @@ extension FunctionTable {
       return [values[0], .bytes(letters), .bytes([UInt8](scalars: values[2].bytes.scalars.flatMap { [$0, $0] }))]
     }
     let split = standard.textFunction("regexp_split_to_array", arity: 3)
-    table.add("split_part", pair + [.int4], .text) { call in
+    table.add("split_part", pair + [.int4], .text, split.traits) { call in
       guard case .scalar(let body) = split.body else { preconditionFailure("the function is scalar") }
       let parts = try body(call.with(texts: [call[0], literalPattern(call[1]), .text("i")])).array.elements
       return parts.indices.contains(call[2].index - 1) ? parts[call[2].index - 1] : .null
@@ -60,7 +61,7 @@ extension FunctionTable {
       case .rows(_, let rows): .rows(fields: []) { try rows($0.with(texts: arguments($0.values))) }
       default: preconditionFailure("the function is not an aggregate")
       }
-    add(name, parameters, original.result, optional: optional, body: body)
+    add(name, parameters, original.result, original.traits, optional: optional, body: body)
   }
 }
 

@@ -17,7 +17,7 @@ extension FunctionTable {
     add("similar_to_escape", [.text, .text], .text, optional: 1) {
       try .checked(SimilarPattern($0[0].bytes, escape: $0.optional(1)?.bytes ?? [0x5C]).regularExpression)
     }
-    add("substring", [.text, .text, .text], .text) {
+    add("substring", [.text, .text, .text], .text, .matchesPattern) {
       try SimilarPattern($0[1].bytes, escape: $0[2].bytes).substring(of: $0[0].bytes, $0.letters, $0.context).map(
         Datum.bytes)
         ?? .null
@@ -38,7 +38,7 @@ extension FunctionTable {
         return .bool(try Like.matches(text, pattern, isText: true, call.context) == wanted)
       }
       for (suffix, flags) in [("", ""), ("*", "i")] {
-        add(prefix + "~" + suffix, [type, .text], .bool) { call in
+        add(prefix + "~" + suffix, [type, .text], .bool, .matchesPattern) { call in
           let pattern = try call.context.regularExpressions.expression(
             call[1].bytes, flags: flags, call.letters, call.context)
           return .bool(try pattern.isFound(in: call[0].bytes, call.context) == wanted)
@@ -65,13 +65,13 @@ extension FunctionTable {
       return parts + [.bytes(Array(text[start...]))]
     }
     let three: [SQLType] = [.text, .text, .text]
-    add("substring", [.text, .text], .text) { call in
+    add("substring", [.text, .text], .text, .matchesPattern) { call in
       try call.matches(flags: 2).first.map { try groups($0, call)[0] } ?? .null
     }
-    add("regexp_like", three, .bool, optional: 1) {
+    add("regexp_like", three, .bool, .matchesPattern, optional: 1) {
       .bool(try $0.pattern(flags: 2).isFound(in: $0[0].bytes, $0.context))
     }
-    add("regexp_match", three, .textArray, optional: 1) { call in
+    add("regexp_match", three, .textArray, .matchesPattern, optional: 1) { call in
       try call.matches(flags: 2).first.map { .list(try groups($0, call), of: .text) } ?? .null
     }
     let allMatches = Function.Body.rows(fields: []) { call in
@@ -79,9 +79,9 @@ extension FunctionTable {
         .makeIterator()
       return { try found.next().map { [.list(try groups($0, call), of: .text)] } }
     }
-    add("regexp_matches", three, .textArray, optional: 1, body: allMatches)
-    add("regexp_split_to_array", three, .textArray, optional: 1) { .list(try split($0), of: .text) }
-    addRows("regexp_split_to_table", three, .text, optional: 1) { try split($0).map { [$0] } }
+    add("regexp_matches", three, .textArray, .matchesPattern, optional: 1, body: allMatches)
+    add("regexp_split_to_array", three, .textArray, .matchesPattern, optional: 1) { .list(try split($0), of: .text) }
+    addRows("regexp_split_to_table", three, .text, .matchesPattern, optional: 1) { try split($0).map { [$0] } }
   }
 
   /// Adds the functions that take a start position and the number of a match.
@@ -95,14 +95,15 @@ extension FunctionTable {
       guard matches.count == number, let match = matches.last else { return nil }
       return group == 0 ? match.range : match.captures.element(wrapping: group - 1) ?? nil
     }
-    add("regexp_count", [.text, .text, .int4, .text], .int4, optional: 2) {
+    add("regexp_count", [.text, .text, .int4, .text], .int4, .matchesPattern, optional: 2) {
       let start = try $0.parameter("start", at: 2, atLeast: 1)
       return .integer(try $0.matches(flags: 3, start: start, countMax: .max, withGroups: false).count)
     }
-    add("regexp_substr", [.text, .text, .int4, .int4, .text, .int4], .text, optional: 4) { call in
+    add("regexp_substr", [.text, .text, .int4, .int4, .text, .int4], .text, .matchesPattern, optional: 4) { call in
       try find(call, flags: 4).map { .bytes(Array(call[0].bytes[$0])) } ?? .null
     }
-    add("regexp_instr", [.text, .text, .int4, .int4, .int4, .text, .int4], .int4, optional: 5) { call in
+    add("regexp_instr", [.text, .text, .int4, .int4, .int4, .text, .int4], .int4, .matchesPattern, optional: 5) {
+      call in
       let returnsEnd = try call.parameter("endoption", at: 4, atLeast: 0, atMost: 1) == 1
       guard let range = try find(call, flags: 5) else { return .int(0) }
       return .integer(call[0].bytes[..<(returnsEnd ? range.upperBound : range.lowerBound)].characterCount + 1)
@@ -121,12 +122,12 @@ extension FunctionTable {
       }
       return try .checked(out + call[0].bytes[start...])
     }
-    add("regexp_replace", [.text, .text, .text, .text], .text, optional: 1) {
+    add("regexp_replace", [.text, .text, .text, .text], .text, .matchesPattern, optional: 1) {
       let countMax = $0.isGlobal(flags: 3) ? Int.max : 1
       return try replace(
         $0.matches(flags: 3, allowsGlobal: true, countMax: countMax, withGroups: $0.replacesGroups)[...], $0)
     }
-    add("regexp_replace", [.text, .text, .text, .int4, .int4, .text], .text, optional: 2) { call in
+    add("regexp_replace", [.text, .text, .text, .int4, .int4, .text], .text, .matchesPattern, optional: 2) { call in
       let start = try call.parameter("start", at: 3, atLeast: 1)
       // The number 0 stands for all matches.
       let number = try call.optional(4) == nil ? 1 : call.parameter("n", at: 4, atLeast: 0)

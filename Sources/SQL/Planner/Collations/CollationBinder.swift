@@ -110,8 +110,7 @@ package struct CollationBinder {
     if name == "array_sort", let collator = try collator(of: arguments) {
       return ArrayOrder.sorting(like: function, by: collator)
     }
-    let variants =
-      function.parameters.contains(.int4) && name == "substring" ? nil : Self.variants[ObjectIdentifier(function)]
+    let variants = Self.variants[ObjectIdentifier(function)]
     let compares: Bool =
       function.comparison != nil || name == "width_bucket"
       || arguments[0].type.element != nil && Self.elementTests.contains(name)
@@ -139,8 +138,7 @@ package struct CollationBinder {
 
   /// Whether a function needs `adapt` even if the statement has no collations, because an argument can be a `name`.
   static func takesPattern(_ function: Function) -> Bool {
-    function.comparison == nil && function.parameters.count > 1 && function.parameters[1] == .text
-      && variantsForNames[ObjectIdentifier(function)] != nil
+    function.traits.contains(.matchesPattern) && function.parameters[1] == .text
   }
 
   private func comparing(_ arguments: inout [Expression], with function: Function, _ definition: CollationDefinition)
@@ -171,11 +169,7 @@ package struct CollationBinder {
 
   /// The functions and operators that read `Call.letters`: those that map case, and those of regular expressions.
   private static let caseFunctions = functions(named: "lower upper initcap ~~* !~~*")
-  private static let patternFunctions = functions(
-    named: """
-      ~ !~ ~* !~* substring regexp_count regexp_instr regexp_like regexp_match regexp_matches regexp_replace
-      regexp_split_to_array regexp_split_to_table regexp_substr
-      """)
+  private static let patternFunctions = FunctionTable.standard.all { $0.traits.contains(.matchesPattern) }
 
   private static func functions(named names: String) -> [Function] {
     names.split(whereSeparator: \.isWhitespace).flatMap { FunctionTable.standard.named(String($0)) }

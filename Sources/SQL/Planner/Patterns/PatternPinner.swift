@@ -67,8 +67,7 @@ struct PatternPinner {
   /// Whether this node itself may match a regular expression.
   private func mayMatch(_ node: Expression) -> Bool {
     if let routine = node.appliedFunction?.definition as? BoundRoutine {
-      return PatternSearch.mayMatch(
-        routine.declared, in: binder.resolver.catalog, newFunctions: Binder.functionsOfFourthVersion)
+      return PatternSearch.mayMatch(routine.declared, in: binder.resolver.catalog, binder.context.functions)
     }
     guard Self.takesPattern(node) else { return false }
     let paths = node.arguments.filter { $0.type == .jsonpath }
@@ -83,14 +82,7 @@ struct PatternPinner {
   /// Whether a node calls a built-in function with a regular expression or a `jsonpath`.
   private static func takesPattern(_ node: Expression) -> Bool {
     guard let function = node.appliedFunction, function.comparison == nil else { return false }
-    let parameters = function.parameters
-    switch function.name {
-    case "~", "~*", "!~", "!~*": return parameters.last == .text || parameters.last == .citext
-    case "substring": return parameters.allSatisfy { $0 == .text }
-    default:
-      return function.name.hasPrefix("regexp_") || parameters.contains(.jsonpath)
-        || node.arguments.contains { $0.type == .jsonpath }
-    }
+    return function.takesPatternOrPath || node.arguments.contains { $0.type == .jsonpath }
   }
 }
 
@@ -124,4 +116,9 @@ extension Expression {
     result.location = location
     return result
   }
+}
+
+extension Function {
+  /// A `jsonpath` can contain a regular expression.
+  var takesPatternOrPath: Bool { traits.contains(.matchesPattern) || parameters.contains(.jsonpath) }
 }

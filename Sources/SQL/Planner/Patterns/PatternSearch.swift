@@ -1,3 +1,5 @@
+import FSSQLCatalog
+import FSSQLFunctions
 import FSSQLSyntax
 import FSSQLTypes
 
@@ -8,50 +10,56 @@ import FSSQLTypes
 /// answer is false only if that is certain.
 package struct PatternSearch {
   private let catalog: CatalogSnapshot
-  /// The built-in functions that release 1.2 lacks. Never iterated.
-  private let newFunctions: Set<String>
+  private let functions: FunctionTable
   private var waiting: [OID] = []
   /// Never iterated.
   private var seen: Set<OID> = []
 
-  /// Operators and keywords that match a regular expression or apply a `jsonpath`, and those that run code which the text does not name.
+  /// The names and symbols of the built-in functions that match a regular expression or apply a `jsonpath`. An operator can also be
+  /// called by the name of PostgreSQL's function behind it, such as `textregexeq`. Never iterated.
+  package static let matchingNames: Set<String> = {
+    let matching = FunctionTable.standard.all { $0.takesPatternOrPath }
+    var behindOperators: Set<OID> = []
+    for function in matching {
+      let inputs: [OID] = function.parameters.map { $0.oid }
+      for builtIn in PostgresBuiltins.operators(named: function.name) where builtIn.signature.inputs == inputs {
+        behindOperators.insert(builtIn.function)
+      }
+    }
+    let aliases: [String] = PostgresBuiltins.functions.filter { behindOperators.contains($0.oid) }.map { $0.name }
+    return Set(matching.map { $0.name } + aliases)
+  }()
+
+  /// The keywords that stand for such a function, and the words that run code which the text does not name.
   private static let suspectWords: Set<String> = [
-    "~", "~*", "!~", "!~*", "@?", "@@", "similar", "json_exists", "json_query", "json_table", "json_value", "create",
-    "delete", "do", "execute", "insert", "merge", "update", "ts_rewrite", "ts_stat",
+    "similar", "json_exists", "json_query", "json_table", "json_value", "create", "delete", "do", "execute", "insert",
+    "merge", "update", "ts_rewrite", "ts_stat",
   ]
   /// A text can use these without their symbols, as in BETWEEN or LIKE.
   private static let impliedOperators: Set<String> = ["=", "<>", "<", "<=", ">", ">=", "~~", "~~*", "!~~", "!~~*"]
 
   /// A user's routine is examined once for each version of the catalog, so the answer follows a replacement of any function.
-  package static func mayMatch(_ routine: RoutineDescriptor, in catalog: CatalogSnapshot, newFunctions: Set<String>)
-    -> Bool
-  {
-    guard routine.language != .c, routine.oid >= 16_384 else { return mayMatch(builtIn: routine) }
+  static func mayMatch(_ routine: RoutineDescriptor, in catalog: CatalogSnapshot, _ functions: FunctionTable) -> Bool {
+    var search = PatternSearch(catalog: catalog, functions: functions)
+    guard routine.language != .c, routine.oid >= 16_384 else { return search.mayMatch(builtIn: routine) }
     let oid = routine.oid
     if let known = catalog.stored.matchingRoutines.withLock({ $0[oid] }) { return known }
-    var search = PatternSearch(catalog: catalog, newFunctions: newFunctions)
     let result = search.findsMatch(from: oid)
     catalog.stored.matchingRoutines.withLock { $0[oid] = result }
     return result
   }
 
-  private init(catalog: CatalogSnapshot, newFunctions: Set<String>) {
+  private init(catalog: CatalogSnapshot, functions: FunctionTable) {
     self.catalog = catalog
-    self.newFunctions = newFunctions
+    self.functions = functions
   }
 
-  private static func mayMatch(builtIn routine: RoutineDescriptor) -> Bool {
-    // The extension `citext` implements two more functions with patterns.
-    let isCaseless = routine.inputTypes.first == .citext && ["replace", "split_part"].contains(routine.source)
-    return isCaseless || mayMatch(builtInNamed: routine.name) || mayMatch(builtInNamed: routine.source)
+  private func mayMatch(builtIn routine: RoutineDescriptor) -> Bool {
+    functions.implementation(of: routine)?.takesPatternOrPath == true || Self.isSuspect(routine.name)
+      || Self.isSuspect(routine.source)
   }
 
-  private static func mayMatch(builtInNamed name: String) -> Bool { name == "substring" || isSuspect(name) }
-
-  private static func isSuspect(_ word: String) -> Bool {
-    suspectWords.contains(word) || word.hasPrefix("regexp_") || word.hasPrefix("jsonb_path_")
-      || word.hasSuffix("regexeq") || word.hasSuffix("regexne")
-  }
+  private static func isSuspect(_ word: String) -> Bool { matchingNames.contains(word) || suspectWords.contains(word) }
 
   private mutating func findsMatch(from start: OID) -> Bool {
     waiting = [start]
@@ -63,9 +71,9 @@ package struct PatternSearch {
 
   /// Returns whether an object itself may match a regular expression. Otherwise it adds the objects that it uses to `waiting`.
   private mutating func examine(_ oid: OID) -> Bool {
-    switch catalog.stored.index[oid]?.entry {
+    switch catalog.stored.entry(oid) {
     case .routine(let routine)?:
-      guard routine.language != .c else { return Self.mayMatch(builtIn: routine) }
+      guard routine.language != .c else { return mayMatch(builtIn: routine) }
       waiting += routine.usedObjects
       let defaults: [String] = routine.parameters.compactMap { $0.defaultValue?.text }
       return routine.aggregate != nil || ([routine.source] + defaults).contains { examine(text: $0) }
@@ -75,7 +83,7 @@ package struct PatternSearch {
     case .table(let table)?: return !table.rowSecurity.policies.isEmpty
     case .addOn(let addOn)?:
       guard let support = addOn.operation?.function else { return false }
-      if let name = support.builtInName { return Self.mayMatch(builtInNamed: name) }
+      if let name = support.builtInName { return Self.isSuspect(name) }
       waiting.append(support.oid)
       return false
     default: return false
@@ -86,7 +94,8 @@ package struct PatternSearch {
     catalog.context.charge(work: Parser.work(bytes: text.utf8.count))
     guard let words = Self.words(of: text) else { return true }
     for (position, word) in words.enumerated() {
-      if Self.isSuspect(word) || word == "substring" && !Self.takesPosition(words[(position + 1)...]) { return true }
+      let isPositional = word == "substring" && Self.takesPosition(words[(position + 1)...])
+      if Self.isSuspect(word), !isPositional { return true }
       if word == "collate", words[..<position].last(where: { $0 != ")" }) == "'" { return true }
       if hasNewNamesake(word) { return true }
       waiting += catalog.routines(named: word).map { $0.oid } + catalog.relations(named: word).map { $0.identity.oid }
@@ -100,7 +109,7 @@ package struct PatternSearch {
 
   /// Whether a user's function or type has this name, and a built-in one that release 1.2 lacks has it too.
   private func hasNewNamesake(_ word: String) -> Bool {
-    if newFunctions.contains(word), !catalog.routines(named: word).isEmpty { return true }
+    if Binder.functionsOfFourthVersion.contains(word), !catalog.routines(named: word).isEmpty { return true }
     guard let type = SQLType(name: word), (type.element ?? type).isPlanar else { return false }
     // The default schema is not stored until it is changed.
     let schemas: [OID] = [OID.publicSchema] + catalog.stored.schemas.map { $0.oid }
