@@ -120,6 +120,20 @@ import Testing
     #expect((2 << 20...4 << 20).contains(node.engine.planCacheStatistics.bytes))
   }
 
+  @Test func statementsWithoutAPlanAreAdmittedByTheSameRule() {
+    func set(padding: Int) -> String { "set my.a = \(String(repeating: " ", count: padding)) x" }
+    var bytes: Int { node.engine.planCacheStatistics.bytes }
+    let initial = bytes
+    node.run([set(padding: 50_000), set(padding: 50_000)])
+    #expect(bytes == initial, "a statement that would take much of the cache never enters it")
+    node.run((0..<100).map { set(padding: 2_000 + $0) })
+    let full = bytes
+    node.run(set(padding: 4_000))
+    #expect(bytes == full)
+    node.run(set(padding: 4_000))
+    #expect(bytes != full)
+  }
+
   @Test func aFullCacheTakesOnlyStatementsThatRepeat() {
     let padding = String(repeating: " ", count: 8_000)
     let early = (0..<100).map { "select 1 as early\($0)" }

@@ -63,8 +63,8 @@ import Testing
 
   @Test func aStatementContinuesAfterItsPlanHasLeftTheCache() {
     let execution: [Message] = [.bind([Array("2".utf8)], statement: "s"), .execute(), .sync]
-    // These have no plans, and so enter a full cache at once.
-    let flood = (0..<600).map { Message.query("set my.a\($0 % 9) = \(String(repeating: " ", count: 2_000 + $0)) x") }
+    // These have no operators. Each comes twice, and so enters a full cache.
+    let flood = (0..<600).map { Message.query("set my.a = \(String(repeating: " ", count: 2_000 + $0 / 2)) x") }
     let responses = node.exchange(
       [.parse("select sum(id) from p where k = $1", name: "s")] + execution + flood + execution)
     #expect([responses[0], responses[601]].map { $0.first { $0.type == "D" }?.text } == ["200", "200"])

@@ -111,6 +111,12 @@ final class PlanCache: Sendable {
     fileprivate static func byteCount(shapeBytes: Int) -> Int { 512 + 2 * shapeBytes }
   }
 
+  /// The result of `admit`, without which nothing can be added.
+  struct Admission {
+    /// That of the shape.
+    fileprivate let hash: UInt64
+  }
+
   private struct State {
     /// By the hash of the shape. Never iterated.
     var entries: [UInt64: Entry] = [:]
@@ -167,8 +173,8 @@ final class PlanCache: Sendable {
   deinit { memory.addCached(-statistics.operatorBytes) }
 
   var statistics: PlanCacheStatistics { state.withLock { $0.statistics } }
-  /// A larger plan is not shared.
-  var planBytesMax: Int { min(1 << 20, capacity / 8) }
+  /// A larger plan or syntax tree is not shared.
+  var statementBytesMax: Int { min(1 << 20, capacity / 8) }
 
   /// Returns the entry for a shape with its plans, oldest first.
   func find(_ shape: StatementShape) -> (entry: Entry, plans: [SharedPlan])? {
@@ -181,18 +187,23 @@ final class PlanCache: Sendable {
     return found?.entry.shape.hasSameBytes(as: shape.bytes) == true ? found : nil
   }
 
-  /// Returns whether a plan of this size in bytes should be added. If not, `Doorkeeper` remembers the shape for a while.
-  func admits(_ shape: StatementShape, planBytes: Int) -> Bool {
-    let bytes = Entry.byteCount(shapeBytes: shape.bytes.count) + planBytes
+  /// Decides whether a statement may enter the cache, with or without a plan. If not, `Doorkeeper` remembers the shape for a while.
+  ///
+  /// `bytes` is the memory of its plan, or of its syntax if it has none. `isRepeated` says that the caller has offered it before.
+  func admit(_ shape: StatementShape, bytes: Int, isRepeated: Bool = false) -> Admission? {
+    guard bytes <= statementBytesMax else { return nil }
     let hash = shape.bytes.withBytes { stableHash($0) }
-    return state.withLock { state in
-      state.statistics.bytes + bytes <= capacity || state.entries[hash] != nil || state.doorkeeper.testAndSet(hash)
+    if isRepeated { return Admission(hash: hash) }
+    let needed = Entry.byteCount(shapeBytes: shape.bytes.count) + bytes
+    let isAdmitted = state.withLock { state in
+      state.statistics.bytes + needed <= capacity || state.entries[hash] != nil || state.doorkeeper.testAndSet(hash)
     }
+    return isAdmitted ? Admission(hash: hash) : nil
   }
 
-  /// Adds an entry unless its shape has one, and adds a plan to that.
-  func add(_ new: Entry, plan: SharedPlan?) {
-    let hash = new.shape.withBytes { stableHash($0) }
+  /// Adds an entry unless its shape has one, and adds a plan to that. `admission` must be for that shape.
+  func add(_ new: Entry, plan: SharedPlan?, _ admission: Admission) {
+    let hash = admission.hash
     if let plan {
       let id = ObjectIdentifier(plan.operators.group)
       plan.operators.group.onChange = { [weak self] in self?.recountOperators(id, ofShape: hash) }

@@ -125,8 +125,10 @@ package final class PreparedStatement {
         Kind(part.statement), syntax: part.statement, text: text, position: position, range: part.source.indices,
         shape: parsed.count == 1 ? shape : nil, memory, session.node.engine)
     }
-    if parsed.count == 1, let shape, parsed[0].statement.isSharedWithoutPlan {
-      session.node.engine.plans.add(statements[0].entry(for: shape, session), plan: nil)
+    if parsed.count == 1, let shape, parsed[0].statement.isSharedWithoutPlan,
+      let admission = session.node.engine.plans.admit(shape, bytes: text.count * retainedBytesPerByte)
+    {
+      session.node.engine.plans.add(statements[0].entry(for: shape, session), plan: nil, admission)
     }
     return statements
   }
@@ -526,19 +528,20 @@ package final class PreparedStatement {
     let isLarge = bytes > Self.lanePlanBytesMax
     let types = parameterTypes ?? []
     let declaredTypes = (description ?? plan.result) == plan.result ? declaredTypes(in: scope) : nil
+    let sharedBytes = 1_024 + bytes
     // A type that was resolved in an older catalog may lack labels or fields.
-    guard let shape, isShareable, bytes <= engine.plans.planBytesMax,
+    guard let shape, isShareable, sharedBytes <= engine.plans.statementBytesMax,
       declaredTypes != nil || types.allSatisfy({ $0.definition == nil })
     else {
       planned = KeptPlan(plan, in: scope, shared: nil, isLarge: isLarge)
       return
     }
-    let sharedBytes = 1_024 + bytes
-    guard exchange(&hasOfferedPlan, with: true) || engine.plans.admits(shape, planBytes: sharedBytes) else { return }
+    let isRepeated = exchange(&hasOfferedPlan, with: true)
+    guard let admission = engine.plans.admit(shape, bytes: sharedBytes, isRepeated: isRepeated) else { return }
     plan.memory = nil
     let shared = SharedPlan(
       plan, template, scope: scope.key, parameterTypes: types, declaredTypes: declaredTypes, byteCount: sharedBytes)
-    engine.plans.add(entry(for: shape, session), plan: shared)
+    engine.plans.add(entry(for: shape, session), plan: shared, admission)
     planned = KeptPlan(plan, in: scope, shared: shared, isLarge: isLarge)
     planned?.isUntried = true
   }
