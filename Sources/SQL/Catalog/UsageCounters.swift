@@ -1,13 +1,19 @@
 import Synchronization
 
+/// An execution that reads rows.
+@usableFromInline package protocol CountedExecution {
+  /// Whether a policy or a security barrier can keep some of the rows that it reads from its user.
+  var hidesRows: Bool { get }
+}
+
 /// How often one node's sessions have used a table, an index or a database (Docs/Decisions/0136).
 ///
 /// The caller keeps a reference, so counting takes one atomic addition.
-package final class UsageCounters: Sendable {
+@usableFromInline package final class UsageCounters: Sendable {
   package let scans = Atomic<Int>(0)
-  /// The rows that have been read from a whole table, and through an index.
-  package let rowsScanned = Atomic<Int>(0)
-  package let rowsFetched = Atomic<Int>(0)
+  /// The rows that have been read from a whole table, and through an index. Other modules must use `countRowsRead`.
+  @usableFromInline let rowsScanned = Atomic<Int>(0)
+  @usableFromInline let rowsFetched = Atomic<Int>(0)
   package let inserts = Atomic<Int>(0)
   package let updates = Atomic<Int>(0)
   package let deletes = Atomic<Int>(0)
@@ -33,6 +39,18 @@ package final class UsageCounters: Sendable {
   package init() {}
 
   package var transactions: Int { commits.load(ordering: .relaxed) &+ rollbacks.load(ordering: .relaxed) }
+
+  /// Counts rows that have been read, unless the execution hides any. Every role can see these counters, and would learn from them
+  /// how many hidden rows its own statement has read.
+  @inlinable @inline(__always)
+  package func countRowsRead(_ count: Int, throughIndex: Bool, by execution: some CountedExecution) {
+    guard !execution.hidesRows else { return }
+    if throughIndex {
+      rowsFetched.wrappingAdd(count, ordering: .relaxed)
+    } else {
+      rowsScanned.wrappingAdd(count, ordering: .relaxed)
+    }
+  }
 
   /// `time` is in microseconds since 2000.
   package func noteAnalysis(at time: Int64, isAutomatic: Bool) {

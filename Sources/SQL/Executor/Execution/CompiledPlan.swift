@@ -52,6 +52,7 @@ package final class CompiledPlan {
     context.sharesStableResults = statement.appliedRules.contains(RuleSet(.evaluateStableOnce))
     context.callsVolatileRoutine = statement.routineCalls.includeVolatile
     context.callsStableRoutine = statement.routineCalls.includeStable
+    context.hidesRows = statement.hidesRows
     context.leafBinding = statement.leafBinding
     context.begin(environment, parameters: [])
     defer { context.end() }

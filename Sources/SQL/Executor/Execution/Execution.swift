@@ -175,7 +175,6 @@ package final class Execution {
   /// Lets an enclosing EXPLAIN ANALYZE know that its traffic can depend on hidden rows.
   private func noteStep() {
     guard statement.hidesRows else { return }
-    plan.context.hidesRows = true
     plan.context.environment.traffic.restrictedSteps += 1
   }
 

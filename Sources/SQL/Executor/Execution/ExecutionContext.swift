@@ -13,7 +13,7 @@ protocol ExecutionCache: AnyObject {
 ///
 /// It is bound to a statement from `begin` to `end`. In between executions it holds no rows and no memory reservation, and refers
 /// to no session.
-package final class ExecutionContext: WriteContext, SortContext {
+package final class ExecutionContext: WriteContext, SortContext, CountedExecution {
   private var boundEnvironment: (any ExecutionEnvironment)?
   /// One value for each parameter.
   let parameters = Vector()
@@ -25,8 +25,8 @@ package final class ExecutionContext: WriteContext, SortContext {
   var callsVolatileRoutine = false
   /// Whether it calls a stable routine, which may call a volatile one in turn.
   var callsStableRoutine = false
-  /// See `StatementPlan.hidesRows`. Such a plan does not count the rows that it reads, which would tell of the hidden ones.
-  var hidesRows = false
+  /// See `StatementPlan.hidesRows`. A context without a plan cannot know, and so counts no rows.
+  package internal(set) var hidesRows = true
   /// Whether a stable call with the same arguments has the same result for all rows (`evaluate_stable_once`).
   var sharesStableResults = false
   /// See `Execution.returnRowsBeforeErrors`.

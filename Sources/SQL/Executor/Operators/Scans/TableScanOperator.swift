@@ -151,12 +151,7 @@ final class TableScanOperator: Operator {
 
   @inline(__always) private func countRowsRead() {
     let count = exchange(&rowsRead, with: 0) &+ (rangeScan?.rowsRead ?? 0)
-    guard count > 0, !context.hidesRows, let usage else { return }
-    if countsIndex {
-      usage.rowsFetched.wrappingAdd(count, ordering: .relaxed)
-    } else {
-      usage.rowsScanned.wrappingAdd(count, ordering: .relaxed)
-    }
+    if count > 0 { usage?.countRowsRead(count, throughIndex: countsIndex, by: context) }
   }
 
   override func release() {
