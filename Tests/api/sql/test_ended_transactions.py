@@ -1,20 +1,20 @@
 """Once a transaction has ended for its client, none of its locks is visible, although the shards may still be resolving its intents.
 
 The cases are drawn from everything that changes how locks and writes are stored: the statement, its size, the table's layout, the way in
-which the transaction ends, and the node. `FS_SEED` and `FS_CASES` choose other cases.
+which the transaction ends, and the node.
 """
 
-import os
 import random
 import unittest
 
 import psycopg
 
 import postgres
+import seeds
 from client import Database, retrying
 
-SEED = int(os.environ.get("FS_SEED", 1))
-CASES = int(os.environ.get("FS_CASES", 24))
+SEED = seeds.seed(1)
+CASES = 24
 
 # A few rows stay in the coordinator's buffer. More become intents or runs, and beyond 25,000 the locks are stored too.
 SIZES = (3, 600, 9_000, 26_000)
