@@ -82,7 +82,12 @@ struct PatternPinner {
   /// Whether a node calls a built-in function with a regular expression or a `jsonpath`.
   private static func takesPattern(_ node: Expression) -> Bool {
     guard let function = node.appliedFunction, function.comparison == nil else { return false }
-    return function.takesPatternOrPath || node.arguments.contains { $0.type == .jsonpath }
+    return takesPatternOrPath(function) || node.arguments.contains { $0.type == .jsonpath }
+  }
+
+  /// A `jsonpath` can contain a regular expression.
+  static func takesPatternOrPath(_ function: Function) -> Bool {
+    function.traits.contains(.matchesPattern) || function.parameters.contains(.jsonpath)
   }
 }
 
@@ -116,9 +121,4 @@ extension Expression {
     result.location = location
     return result
   }
-}
-
-extension Function {
-  /// A `jsonpath` can contain a regular expression.
-  var takesPatternOrPath: Bool { traits.contains(.matchesPattern) || parameters.contains(.jsonpath) }
 }

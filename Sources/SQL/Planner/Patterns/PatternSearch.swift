@@ -18,7 +18,7 @@ package struct PatternSearch {
   /// The names and symbols of the built-in functions that match a regular expression or apply a `jsonpath`. An operator can also be
   /// called by the name of PostgreSQL's function behind it, such as `textregexeq`. Never iterated.
   package static let matchingNames: Set<String> = {
-    let matching = FunctionTable.standard.all { $0.takesPatternOrPath }
+    let matching = FunctionTable.standard.all { PatternPinner.takesPatternOrPath($0) }
     var behindOperators: Set<OID> = []
     for function in matching {
       let inputs: [OID] = function.parameters.map { $0.oid }
@@ -55,7 +55,7 @@ package struct PatternSearch {
   }
 
   private func mayMatch(builtIn routine: RoutineDescriptor) -> Bool {
-    functions.implementation(of: routine)?.takesPatternOrPath == true || Self.isSuspect(routine.name)
+    functions.implementation(of: routine).map(PatternPinner.takesPatternOrPath) == true || Self.isSuspect(routine.name)
       || Self.isSuspect(routine.source)
   }
 
