@@ -27,6 +27,13 @@ def is_insertion(change):
     return re.match(r"table \S+ (INSERT|I): ", change) is not None
 
 
+def deletes_inserted_row(deletion, insertion):
+    """Returns whether the old row of one of pgoutput's deletions matches an insertion. Its columns outside the replica identity are null."""
+    old = ast.literal_eval(deletion.partition(": D: ")[2])[-1]
+    new = ast.literal_eval(insertion.partition(": I: ")[2])[-1]
+    return all(key in (None, value) for key, value in zip(old, new))
+
+
 def inserts_all_rows(insertions, table, is_test_decoding, ask):
     """Returns whether these changes insert exactly the rows that the plugin shows of a table. `ask` runs a query on PostgreSQL."""
     if is_test_decoding:

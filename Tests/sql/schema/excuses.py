@@ -4,7 +4,7 @@ import collections
 import re
 
 from . import steps
-from .changes import inserts_all_rows, is_insertion, table_of
+from .changes import deletes_inserted_row, inserts_all_rows, is_insertion, table_of
 from .differences import Remedy, Rules
 
 EXCUSES = Rules()
@@ -65,6 +65,20 @@ def new_primary_key_with_the_same_columns(difference):
     columns = difference.ask(f"""select attname from pg_index join pg_attribute on attrelid = indrelid and attnum = any (indkey)
         where indisprimary and indrelid = '{replaced[1]}'::regclass""")
     return sorted(row[0] for row in columns) == sorted(replaced[2].split(", "))
+
+
+@rule(Remedy.NONE)
+def comment_on_a_replaced_primary_key(difference):
+    """A job passes the comment of a primary key on to the new one. The statement that stands for the job drops it with the old key."""
+    if difference.symptom() != "catalog of constraints, property 6":
+        return False
+    identity, definition, *_, comment = difference.ours[0]
+    if not definition.startswith("PRIMARY KEY") or comment != "note" or difference.theirs[0][-1] is not None:
+        return False
+    table, _, name = identity.split()
+    (root,), = difference.ask(f"select relname from pg_class where oid = coalesce(pg_partition_root('{table}'), '{table}')")
+    steps_in_order = rf"comment on constraint {name} on .*fs_rewrite\('\w+\.{root}', [^\n]*add primary key"
+    return re.search(steps_in_order, "\n".join(difference.history), re.DOTALL)
 
 
 @rule(Remedy.OMIT_STEP)
@@ -159,6 +173,13 @@ def order_of_errors_in_a_definition(difference):
 def order_of_errors_in_the_targets_of_a_write(difference):
     """PostgreSQL finds an assignment to a generated column only after it has analyzed the whole statement."""
     return difference.states[:1] == ("428C9",) and (difference.theirs.state or "").startswith(("22", "42"))
+
+
+@rule(Remedy.NONE)
+def order_of_a_view_that_is_not_updatable_and_its_missing_column(difference):
+    """PostgreSQL looks up the target columns before it finds that their view is not updatable, and FileStore afterwards."""
+    view = difference.states == ("55000", "42703") and re.fullmatch(r'cannot (?:insert into|update) view "(\w+)"', difference.ours.message)
+    return bool(view) and difference.theirs.message.endswith(f'of relation "{view[1]}" does not exist')
 
 
 @rule(Remedy.NONE)
@@ -976,7 +997,18 @@ def deletion_of_a_row_that_was_inserted_before_its_table_was_published(differenc
     if difference.aspect != "slot" or difference.ours or not all(": D: " in change for change in difference.theirs):
         return False
     names = {table_of(change).split(".")[-1] for change in difference.theirs}
-    return all(re.search(rf"insert into (\w+\.)?{name}\b.*alter publication .*delete from", " ".join(difference.transaction)) for name in names)
+    transaction = " ".join(with_prepared_statement(difference, step) for step in difference.transaction)
+    if not all(re.search(rf"insert into (\w+\.)?{name}\b.*alter publication .*delete from", transaction) for name in names):
+        return False
+    # A consumer that has got the row must also get its deletion.
+    ours, _ = difference.whole
+    return not any(deletes_inserted_row(deletion, change) for deletion in difference.theirs for change in ours if is_insertion(change))
+
+
+def with_prepared_statement(difference, step):
+    """Returns the latest PREPARE of the statement if the step is an EXECUTE, and otherwise the step."""
+    name = re.match(r"execute (\w+)", step)
+    return next((earlier for earlier in reversed(difference.history) if name and earlier.startswith(f"prepare {name[1]} ")), step)
 
 
 @rule(Remedy.NONE)
