@@ -177,7 +177,8 @@ class Sweep(Case):
         "grant select --table orders --to public", "revoke select --table orders --from public", "audit", "compliance", "dc status", "snapshots",
         "transactions", "transactions --json", "leader", "shards", "shards --json", "jobs --ended", "jobs --ended --json", "members",
         "remove n3 --plan", "recover --plan", "doctor", "doctor --json", "top --once", "top --once --json", "upgrade status",
-        "backup contents saved", "replicas", "settings", "lock sweep -- true", "locks", "leases", "watches", "check", "debug-bundle --output bundle.tar.gz"]
+        "backup contents saved", "replicas", "settings", "lock sweep -- true", "locks", "leases", "watches", "sizes", "check", "debug-bundle --output bundle.tar.gz"]
+    REWRITES = ["rewrite staging", "distribute staging --by id", "split-group staging 0", "isolate staging 1", "undistribute staging"]
 
     def test_no_command_or_endpoint_shows_a_stored_name(self):
         holder, waiter = self.connect(), self.connect(3)
@@ -202,6 +203,8 @@ class Sweep(Case):
         finally:
             holder.execute("rollback")
         waiting.result(60)
+        for command in self.REWRITES:
+            self.fscluster(*command.split())
 
     def sweep_endpoints(self, segments):
         paths = [path for path, item in self.client.call("GET", "/v1/openapi.json").json["paths"].items() if "get" in item]
@@ -227,7 +230,7 @@ class Sweep(Case):
 
     def sweep_commands(self):
         listing = subprocess.run([FSCLUSTER, "--help"], capture_output=True, text=True).stdout.partition("SUBCOMMANDS:")[2]
-        covered = {command.split()[0] for command in self.COMMANDS} | {"detach", "split", "merge"}
+        covered = {command.split()[0] for command in self.COMMANDS + self.REWRITES} | {"detach", "split", "merge"}
         self.assertEqual(set(re.findall(r"^  ([a-z][\w-]*) ", listing, re.M)), covered | self.INSPECT_STORAGE | self.WITHOUT_TABLES)
         for command in self.COMMANDS:
             with self.subTest(command):
