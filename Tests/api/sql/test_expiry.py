@@ -251,6 +251,37 @@ class Guards(Case):
         for table, (notice,) in zip(("retyped", "divided"), notices):
             self.assertRegex(notice, f'^2 rows are due for expiry in table "{table}"; deletion begins 3600 s after the commit')
 
+    def convert_online(self, table):
+        """Makes all rows due, and returns the warnings of the plan."""
+        call = f"call fs_rewrite('{table}', $$alter ends type timestamptz using '2020-01-01 00:00+00'$$)"
+        return self.sql.execute(call).fetchone()[1]["warnings"]
+
+    def test_an_online_rewrite_that_makes_rows_due_waits(self):
+        self.sql.execute(f"set filestore.expiry_delay = '1h'; create table online {COLUMNS} {EXPIRING}; insert into online values (1, {FUTURE})")
+        warnings = self.convert_online("online")
+        self.await_poll()
+        self.assertEqual(self.count("online"), 1)
+        self.assertEqual(warnings, ['The conversion can make rows due for expiry in table "online"; deletion begins 3600 s after the exchange, '
+                                    "unless you run ALTER TABLE public.online SET (expiry_paused = true)."])
+
+    @marks.full
+    def test_a_job_uses_the_delay_of_its_session_and_ends_no_wait_of_a_partition(self):
+        bound = "for values with (modulus 1, remainder 0)"
+        self.sql.execute(f"""
+            set filestore.expiry_delay = '1h';
+            create table converted {COLUMNS} partition by hash (k) {EXPIRING}; create table converted_part partition of converted {bound};
+            insert into converted values (1, {FUTURE});
+            create table gathered {COLUMNS} partition by hash (k) {EXPIRING}; create table late {COLUMNS}; insert into late values (1, {PAST});
+            alter table gathered attach partition late {bound};
+            create table prompt {COLUMNS} {EXPIRING}; insert into prompt values (1, {FUTURE})""")
+        self.assertEqual(len(self.convert_online("converted")), 1)
+        self.sql.execute("call fs_undistribute('{converted}')")
+        self.sql.execute("call fs_undistribute('{gathered}')")
+        self.sql.execute("set filestore.expiry_delay = 0")
+        self.assertRegex(self.convert_online("prompt")[0], "deletion begins at the exchange")
+        self.await_poll()
+        self.assertEqual([self.count(table) for table in ("converted", "gathered", "prompt")], [1, 1, 0])
+
     def test_bad_values(self):
         self.sql.execute(f"create table plain {COLUMNS}")
         for code, parameters in (

@@ -39,6 +39,8 @@ SETTINGS = {
     "intervalstyle": ["postgres", "sql_standard"],
     "standard_conforming_strings": ["on", "off"],
 }
+# Each alteration makes all rows due. The wait must keep them through all later jobs, and through a restore.
+FIXED_SETTINGS = {"statement_timeout": "120s", "filestore.expiry_delay": "1h"}
 # Their values depend on those settings.
 LITERALS = [("date", "01/02/2020"), ("timestamptz", "2020-01-01 00:00"), ("timetz", "10:00"), ("interval", "-1 2:00:00"), ("varchar", r"a\tb")]
 # What a partition can have of its own. {n} differs in each use.
@@ -72,7 +74,7 @@ class Program:
         self.apply_settings()
 
     def apply_settings(self):
-        self.run("; ".join(f"set {name} = '{value}'" for name, value in {"statement_timeout": "120s", **self.settings}.items()))
+        self.run("; ".join(f"set {name} = '{value}'" for name, value in {**FIXED_SETTINGS, **self.settings}.items()))
 
     def continue_after_restore(self, cluster):
         self.transcript.append("-- The cluster is restored.")
@@ -127,7 +129,7 @@ class Program:
     def alteration(self):
         name = f"c{len(self.transcript)}"
         new_type, text = self.random.choice(LITERALS)
-        action = f"alter {name} type {new_type} using {new_type} '{text}'"
+        action = f"alter {name} type {new_type} using {new_type} '{text}', alter until type timestamptz using '2020-01-01 00:00+00'"
         self.run(f"alter table t add {name} text; alter table twin add {name} text")
         return "fs_rewrite", f"'t', $${action}$$", lambda: self.run(f"alter table twin {action}")
 

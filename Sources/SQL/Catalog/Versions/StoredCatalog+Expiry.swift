@@ -11,6 +11,12 @@ extension StoredCatalog {
     return ids
   }
 
+  /// Whether one of the conversions of an online rewrite computes one of the table's `expiryColumns`.
+  package func hasExpiryColumn(of table: TableDescriptor, among conversions: [RewriteTarget.Conversion]) -> Bool {
+    let names: [String] = conversions.map { $0.column }
+    return expiryColumns(of: table).contains { names.contains(exactly: table.column($0).name) }
+  }
+
   /// Returns the table that has paused the expiry of a table's rows: the table itself, or one above it.
   package func tablePausingExpiry(of table: TableDescriptor) -> TableDescriptor? {
     ([table] + ancestors(of: table)).first { $0.expiryOptions.isPaused }

@@ -6,7 +6,7 @@ import FSTables
 
 /// Notifies the client of the rows that its statement makes due, and has the job wait before it deletes them (Docs/Decisions/0318).
 ///
-/// The table and its partitions must be locked exclusively, and have their expiry indexes.
+/// For an announcement, the table and its partitions must be locked exclusively, and have their expiry indexes.
 struct ExpiryAnnouncer {
   private struct DueRows {
     var count = 0
@@ -40,13 +40,24 @@ struct ExpiryAnnouncer {
   }
 
   /// Call it after a table has been attached or detached, or its expiry column has got new values. It has no effect unless rows may be due.
+  ///
+  /// The exchange of an online rewrite reads no rows and has no client. It always gets the wait, of which its plan has warned.
   func announceIfDue(in oid: OID) throws {
     guard let changed = catalog.table(oid), hasRules(changed) else { return }
+    guard !editor.isOnlineRewrite else { return try record(newWait(), in: changed) }
     try editor.refresh()
     guard let table = catalog.table(oid), case let due = try dueRows(in: table), due.count > 0 || !due.isExact else {
       return
     }
     try announce(due, in: table)
+  }
+
+  /// Returns the warning for the plan of an online rewrite that converts an expiry column of a table or of its partitions. Returns nil
+  /// while the table's expiry is paused.
+  func warningOfExchange(in table: TableDescriptor) throws -> String? {
+    guard hasRules(table) else { return nil }
+    let start = startOfDeletion(in: table, after: "the exchange", waiting: try newWait())
+    return "The conversion can make rows due for expiry in table \"\(table.name)\"; \(start)."
   }
 
   /// A partitioned table may have a rule but no partition yet, and the reverse.
@@ -59,19 +70,30 @@ struct ExpiryAnnouncer {
     var message = due.text(for: table)
     var wait: ExpiryWait?
     if due.count > 0 || !due.isExact {
-      let milliseconds = editor.session.settings.current.expiryDelayMilliseconds
-      if milliseconds > 0, try editor.node.isFinalized(at: .fourth) {
-        wait = ExpiryWait(announcedAt: editor.node.bestKnownTime, milliseconds: milliseconds)
-        let name = editor.qualifiedName(.table(table))
-        let quoted = [name.schema, name.name].compactMap { $0 }.map(Quoting.identifier).joined(separator: ".")
-        let delay = milliseconds.isMultiple(of: 1_000) ? "\(milliseconds / 1_000) s" : "\(milliseconds) ms"
-        message += "; deletion begins \(delay) after the commit, unless you run "
-        message += "ALTER TABLE \(quoted) SET (\(ExpiryOptions.pauseParameter) = true)"
-      } else {
-        message += "; deletion begins at the commit"
-      }
+      wait = try newWait()
+      message += "; " + startOfDeletion(in: table, after: "the commit", waiting: wait)
     }
     editor.notices.add(message)
+    try record(wait, in: table)
+  }
+
+  /// Returns nil if the session has turned the wait off, or before cluster version 4.
+  private func newWait() throws -> ExpiryWait? {
+    let milliseconds = editor.session.settings.current.expiryDelayMilliseconds
+    guard milliseconds > 0, try editor.node.isFinalized(at: .fourth) else { return nil }
+    return ExpiryWait(announcedAt: editor.node.bestKnownTime, milliseconds: milliseconds)
+  }
+
+  private func startOfDeletion(in table: TableDescriptor, after event: String, waiting wait: ExpiryWait?) -> String {
+    guard let milliseconds = wait?.milliseconds else { return "deletion begins at \(event)" }
+    let name = editor.qualifiedName(.table(table))
+    let quoted = [name.schema, name.name].compactMap { $0 }.map(Quoting.identifier).joined(separator: ".")
+    let delay = milliseconds.isMultiple(of: 1_000) ? "\(milliseconds / 1_000) s" : "\(milliseconds) ms"
+    let pause = "ALTER TABLE \(quoted) SET (\(ExpiryOptions.pauseParameter) = true)"
+    return "deletion begins \(delay) after \(event), unless you run \(pause)"
+  }
+
+  private func record(_ wait: ExpiryWait?, in table: TableDescriptor) throws {
     guard wait != table.expiryOptions.wait else { return }
     try editor.updateTable(table.oid) { $0.expiryOptions.wait = wait }
   }

@@ -6,7 +6,7 @@ import FSSQLTypes
 ///
 /// Many statements can take such an index away or make a table need one: DROP INDEX, DROP COLUMN, ATTACH PARTITION and others.
 /// ATTACH PARTITION can also make rows due, and so can DETACH PARTITION if it takes a table out of its parent's pause, and a rewrite
-/// that computes new values for an expiry column.
+/// that computes new values for an expiry column, whether by ALTER TABLE or online.
 struct ExpiryReaction: CatalogReaction {
   let editor: SchemaEditor
   private var catalog: CatalogSnapshot { editor.names.catalog }
@@ -35,17 +35,32 @@ struct ExpiryReaction: CatalogReaction {
       else { continue }
       try ExpiryAnnouncer(editor).announceIfDue(in: table.oid)
     }
-    let recomputed: [TableDescriptor] = change.storage.rewrites.compactMap { rewrite in
+    for oid in tablesWithNewTimes(after: change) { try ExpiryAnnouncer(editor).announceIfDue(in: oid) }
+  }
+
+  /// Returns the tables in which an expiry column has got computed values, each once.
+  private func tablesWithNewTimes(after change: CatalogChange) -> [OID] {
+    var recomputed: [TableDescriptor] = change.storage.rewrites.compactMap { rewrite in
       guard let table = catalog.table(rewrite.new.oid),
         catalog.stored.expiryColumns(of: table).contains(where: rewrite.recomputedColumns.contains)
       else { return nil }
       return table
     }
+    for table in change.tables {
+      guard let old = table.old, let new = table.new, let target = old.rewrite?.target, new.storage !== old.storage,
+        catalog.stored.hasExpiryColumn(of: new, among: target.conversions)
+      else { continue }
+      // An online rewrite converts all partitions, but only the marks of the leaves have its conversions.
+      recomputed.append(catalog.stored.ancestors(of: new).last ?? new)
+    }
     // The notice and the wait of a partitioned table cover its partitions.
     let oids = Set(recomputed.map { $0.oid })
+    var seen: Set<OID> = []
+    var highest: [OID] = []
     for table in recomputed where !catalog.stored.ancestors(of: table).contains(where: { oids.contains($0.oid) }) {
-      try ExpiryAnnouncer(editor).announceIfDue(in: table.oid)
+      if seen.insert(table.oid).inserted { highest.append(table.oid) }
     }
+    return highest
   }
 
   // MARK: - Owners

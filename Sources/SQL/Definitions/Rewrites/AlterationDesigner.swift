@@ -49,6 +49,9 @@ struct AlterationDesigner {
       }
     }
     try checkForeignKeys(of: altered)
+    // The widened columns of the other tables are integers.
+    let convertsTimes = altered.contains { catalog.stored.hasExpiryColumn(of: $0.old, among: $0.conversions) }
+    if convertsTimes, let warning = try ExpiryAnnouncer(editor).warningOfExchange(in: table) { design.warn(warning) }
   }
 
   private func checkHasNoAttachedRows(_ table: TableDescriptor) throws {

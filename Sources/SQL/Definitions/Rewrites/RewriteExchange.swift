@@ -146,7 +146,14 @@ struct RewriteExchange {
       }
       if let position = positions[old.oid] { saved[position] = new } else { saved.append(new) }
     }
-    for partition in locked where dropped.contains(partition.oid) { try drop(partition) }
+    let replaced = locked.filter { dropped.contains($0.oid) }
+    for partition in replaced {
+      let root = catalog.stored.ancestors(of: partition).last?.oid
+      if let position = saved.firstIndex(where: { $0.oid == root }) {
+        saved[position].unfrozen.absorb(partition.unfrozen)
+      }
+    }
+    for partition in replaced { try drop(partition) }
     // Unlike `SchemaEditor.add`, this applies no default privileges.
     for table in saved { try editor.save(.table(table)) }
     try editor.discardStorage(locked.compactMap { $0.rewrite?.target?.sources })

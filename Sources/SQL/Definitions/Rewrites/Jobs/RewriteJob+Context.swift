@@ -3,8 +3,8 @@ import FSSQLSession
 import FSSQLTypes
 
 extension RewriteJob.Context {
-  /// The parameters that decide what names and literals mean, and which groups the new partitions get.
-  private static let parameters = ["search_path", ShardBy.limitName] + Settings.valueFormats
+  /// The parameters that decide what names and literals mean, which groups the new partitions get, and how long expiry waits.
+  private static let parameters = ["search_path", ShardBy.limitName, "filestore.expiry_delay"] + Settings.valueFormats
 
   /// Captures the context of the editor's transaction.
   init(of editor: SchemaEditor) throws {
