@@ -42,6 +42,12 @@ package enum Pretty {
     }.joined()
   }
 
+  /// Like `table`, with a header. Without rows, the sentence `ifEmpty` replaces the header.
+  package static func listing(_ header: [String], _ rows: [[String]], right: Set<Int> = [], ifEmpty: String) -> [String]
+  {
+    rows.isEmpty ? [ifEmpty] : table([header] + rows, right: right)
+  }
+
   /// Aligns rows in columns that are two spaces apart. `right` lists the columns to right-align.
   package static func table(_ rows: [[String]], right: Set<Int> = []) -> [String] {
     let rows = rows.map { $0.map(printable) }

@@ -100,6 +100,12 @@ import Testing
     #expect(Pretty.table([["a", "bb"], ["ccc", "1"]], right: [1]) == ["a    bb", "ccc   1"])
   }
 
+  @Test func aListWithoutRowsHasNoHeader() {
+    #expect(Pretty.listing(["a"], [["b"]], ifEmpty: "None.") == ["a", "b"])
+    #expect(ShardLine.table([]) == ["No shards."])
+    #expect(GroupReport([], crossing: nil).lines.first == "No groups.")
+  }
+
   @Test func progressShowsABarOnATerminalOnly() {
     let bar = ProgressMeter(title: "importing t", unit: "rows", isTerminal: true, now: 0)
     #expect(

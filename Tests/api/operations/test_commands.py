@@ -295,6 +295,9 @@ class Data(CommandTest):
         self.assertIn("%25", self.fscluster("get", "joined", "7,%", code=2).stderr)
         self.fscluster("get", "joined", "7,1,1", code=2)
 
+    def test_an_empty_list_has_no_header(self):
+        self.assertEqual(self.fscluster("token", "--list").stdout, "No tokens.\n")
+
     def test_a_split_takes_the_values_of_its_key_in_either_form(self):
         self.create("cut", "a:int64", "b:text", key="a,b")
         if self.cluster.call("GET", "/v1/shards?table=cut").json["shards"][0].get("colocation"):

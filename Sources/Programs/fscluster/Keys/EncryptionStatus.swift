@@ -29,9 +29,8 @@ struct EncryptionStatus: Codable, Equatable {
     let rows = nodes.map {
       [$0.node, $0.key ?? "-", $0.age, "\($0.oldKeys)", $0.hasPlaintext ? "yes" : "no", $0.state]
     }
-    for line in Pretty.table([["NODE", "DATA KEY", "AGE", "OLD KEYS", "PLAINTEXT", "STATE"]] + rows) {
-      Console.out(line)
-    }
+    let header = ["NODE", "DATA KEY", "AGE", "OLD KEYS", "PLAINTEXT", "STATE"]
+    Pretty.listing(header, rows, ifEmpty: "None of the nodes responded.").forEach(Console.out)
   }
 
   private var age: String {

@@ -49,7 +49,8 @@ struct GroupReport: Encodable {
 
   var lines: [String] {
     let head = ["group", "shard", "leader", "replicas", "bytes", "requests/s", "tables and indexes"]
-    return Pretty.table([head] + groups.map(Self.cells), right: [1, 4, 5]) + [""] + statementLines
+    let table = Pretty.listing(head, groups.map(Self.cells), right: [1, 4, 5], ifEmpty: "No groups.")
+    return table + [""] + statementLines
   }
 
   private static func cells(of group: Group) -> [String] {

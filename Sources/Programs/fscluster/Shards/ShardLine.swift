@@ -75,7 +75,7 @@ struct ShardLine: Encodable {
 
   static func table(_ shards: [ShardLine]) -> [String] {
     let head = ["shard", "table", "start", "leader", "replicas", "bytes", "requests/s", "note"]
-    return Pretty.table([head] + shards.map(\.cells), right: [0, 5, 6])
+    return Pretty.listing(head, shards.map(\.cells), right: [0, 5, 6], ifEmpty: "No shards.")
   }
 
   /// Lists the nodes, and puts those that do not vote in parentheses.

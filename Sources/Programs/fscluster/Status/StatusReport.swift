@@ -184,7 +184,7 @@ struct StatusReport {
     }
     var table = [["shard", "table", "node", "role", "term", "applied", "state hash", "rows"]]
     for shard in rowsByShard.keys.sorted() { table.append(contentsOf: rowsByShard[shard, default: []]) }
-    return Pretty.table(table, right: [0, 4, 5, 7])
+    return table.count > 1 ? Pretty.table(table, right: [0, 4, 5, 7]) : []
   }
 
   private func diskTable() -> [String] {

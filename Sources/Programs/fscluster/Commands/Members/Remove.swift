@@ -63,6 +63,7 @@ struct Remove: ParsableCommand {
     }.map(\.id)
     let plan = Plan(node: node, shards: shards, bytes: bytes, seconds: seconds, unplaceable: stuck)
     if json { return Console.out(Console.json(plan)) }
+    guard !shards.isEmpty else { return Console.out("No shard would move off \(node). Nothing was changed.") }
     for line in ShardLine.table(shards) + [""] { Console.out(line) }
     Console.out(
       "\(Pretty.count(shards.count, "shard")) with \(Pretty.bytes(bytes)) of rows would move off \(node). Nothing was changed."

@@ -89,7 +89,7 @@ struct Token: ParsableCommand {
     let tokens = try Cluster(connection.clientConfiguration()).tokens()
     guard !json else { return Console.out(Console.json(["tokens": tokens])) }
     let rows = tokens.map { [$0.serial, $0.user, $0.issuer, $0.created, $0.expires] }
-    Pretty.table([["serial", "user", "issuer", "created", "expires"]] + rows).forEach(Console.out)
+    Pretty.listing(["serial", "user", "issuer", "created", "expires"], rows, ifEmpty: "No tokens.").forEach(Console.out)
   }
 
   private func issue(_ user: String) throws(CommandError) {
