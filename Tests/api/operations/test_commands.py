@@ -417,6 +417,16 @@ class Help(CommandTest):
         self.assertIn("complete -c 'fscluster'", self.fscluster("completion", "fish").stdout)
         self.fscluster("completion", "csh", code=2)
 
+    def test_no_command_has_two_options_with_one_name(self):
+        """ArgumentParser checks that only in debug builds. In a release build, the first option hides the second."""
+        def clashes(command):
+            names = [name["name"] for argument in command.get("arguments", []) for name in argument.get("names", []) if name["kind"] != "longWithSingleDash"]
+            found = [(command["commandName"], name) for name in sorted(set(names)) if names.count(name) > 1]
+            return found + [clash for one in command.get("subcommands", []) if one["commandName"] != "help" for clash in clashes(one)]
+
+        for program in FSCLUSTER, FILESTORED:
+            self.assertEqual(clashes(json.loads(subprocess.check_output([program, "--experimental-dump-help"]))["command"]), [])
+
     def test_an_unknown_command_gets_a_suggestion(self):
         for line in (("backups", "list"), ("help", "backups", "list"), ("backups", "list", "--help")):
             self.assertIn("Did you mean `fscluster backup list`?", self.fscluster(*line, code=2).stderr)

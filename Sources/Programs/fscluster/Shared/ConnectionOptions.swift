@@ -8,7 +8,7 @@ import FoundationEssentials
 struct ConnectionOptions: ParsableArguments {
   @OptionGroup var place: LocationOptions
 
-  @Option(help: ArgumentHelp("The private key for --certificate.", valueName: "file"), completion: .file())
+  @Option(help: ArgumentHelp("The same as --certificate-key.", valueName: "file"), completion: .file())
   var key: String?
 
   func clientConfiguration() throws(CommandError) -> ClientConfiguration {
@@ -16,7 +16,7 @@ struct ConnectionOptions: ParsableArguments {
   }
 }
 
-/// `ConnectionOptions` without `--key`, which `import` uses for a table's primary key.
+/// `ConnectionOptions` without `--key`, for the commands in which that option names the key of a table or a row.
 struct LocationOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp("Directory of a cluster on this machine (default: FS_DIRECTORY).", valueName: "dir"),
@@ -36,7 +36,7 @@ struct LocationOptions: ParsableArguments {
   var certificate: String?
 
   @Option(
-    help: ArgumentHelp("The private key for --certificate (alternative to --key).", valueName: "file"),
+    help: ArgumentHelp("The private key for --certificate.", valueName: "file"),
     completion: .file())
   var certificateKey: String?
 
@@ -98,7 +98,7 @@ struct LocationOptions: ParsableArguments {
   private func certificateIdentity(_ key: String?) throws(CommandError) -> ClientIdentity? {
     guard let certificate else { return nil }
     guard let key = key ?? certificateKey else {
-      throw .usage("--certificate requires a private key", next: "Pass --key FILE.")
+      throw .usage("--certificate requires a private key", next: "Pass --certificate-key FILE.")
     }
     return .certificate(file: certificate, key: key)
   }

@@ -28,7 +28,7 @@ struct WatchCommand: ParsableCommand {
   /// The name of `--bookmark` in release 1.1.
   @Option(help: .private) var subscription: String?
   @OptionGroup var scope: ScopeOptions
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: LocationOptions
 
   private static let acknowledgementInterval = Duration.seconds(1)
 
