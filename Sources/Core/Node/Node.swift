@@ -412,6 +412,8 @@ package final class Node {
   /// Whether `/readyz` succeeds: the system shard has a leader, and the node has not failed and is not draining.
   package var isReady: Bool { lane.fault == nil && !lane.isDraining && knowsSystemLeader }
   package var knowsSystemLeader: Bool { lane.system.leader != nil }
+  /// Whether this lane knows no leader of the system shard because it has been removed from that shard.
+  package var hasLeftSystemShard: Bool { lane.system.isRemovedWithoutLeader }
   package var failure: NodeFault? { lane.fault }
   /// The number of spans that were not recorded because too many were open.
   package var droppedSpans: UInt64 { lane.tracer.droppedCount }

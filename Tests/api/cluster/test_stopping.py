@@ -136,6 +136,14 @@ class NodeWithoutQuorum(Case):
         self.assertRaisesRegex(psycopg.OperationalError, "cannot reach a quorum", self.connect)
         self.cluster.kill_all()
 
+    def test_a_removed_node_ends_its_sessions_and_says_why(self):
+        self.addCleanup(self.cluster.kill_all)
+        idle = self.connect()
+        retrying(self.rows.via(2).call, "POST", "/v1/members", {"remove": "n1"})
+        self.assertEqual(self.closing_code(idle), "08006")
+        self.assert_libpq_skips_n1("removed from the cluster")
+        self.cluster.wait(lambda: self.cluster.run_fscluster("remove", "n1", "--plan").startswith("No shard would move"), "the plan is empty", pause=0.5)
+
     def test_a_failed_node_ends_its_sessions(self):
         idle = self.connect()
         self.rows.call("PUT", "/v1/faults", {"disk_error": "on"})

@@ -4,11 +4,17 @@ import FSPrimitives
 
 /// Whether this lane takes new work, as the probes report it.
 package final class Availability {
+  /// Why a node has known no leader of the system shard for longer than an election takes.
+  enum Isolation: String, Sendable {
+    case quorumLost = "the node cannot reach a quorum"
+    case removed = "the node was removed from the cluster"
+  }
+
   private let node: Node
   private let lanes: Lanes
   package private(set) var isDraining = false
   /// Lane 0's verdict, which is up to a second old.
-  var isQuorumLost = false
+  var isolation: Isolation?
   /// The lanes whose disk hangs.
   var stalledLanes: Set<LaneID> = []
   /// Whether the cluster rejects writes because of its role, or has lacked the primary's lease for longer than an election explains.
@@ -31,8 +37,8 @@ package final class Availability {
   /// Why the node can serve no SQL session, or nil. It then rejects new sessions, and ends the open ones.
   package var obstacleToSessions: String? {
     if node.failure != nil { return "the node has failed" }
-    if node.nodeDirectory.isSelfRemoved { return "the node was removed from the cluster" }
-    return isQuorumLost && !node.knowsSystemLeader ? "the node cannot reach a quorum" : nil
+    if node.nodeDirectory.isSelfRemoved { return Isolation.removed.rawValue }
+    return node.knowsSystemLeader ? nil : isolation?.rawValue
   }
 
   /// Why the node can serve no watch of keys, or nil. It then rejects new watches, and ends the open ones.

@@ -52,10 +52,12 @@ final class HealthMonitor {
     clients.keyWatches.endUnservedWatches()
     guard lanes.isFirst, node.failure == nil, !hasLoggedRemoval else { return }
     quorumMonitor.observe(leader: node.leader, electionTimeout: electionTimeout, at: now, log: log.recording(.quorum))
-    let isLost = quorumMonitor.isLost
-    guard isLost != clients.availability.isQuorumLost else { return }
+    // A node leaves the system shard before its record is marked as removed, and so may never see that mark.
+    let cause: Availability.Isolation = node.hasLeftSystemShard ? .removed : .quorumLost
+    let isolation: Availability.Isolation? = quorumMonitor.isLost ? cause : nil
+    guard isolation != clients.availability.isolation else { return }
     lanes.runInAll {
-      $0.clients.availability.isQuorumLost = isLost
+      $0.clients.availability.isolation = isolation
       $0.clients.sql.endUnservedSessions()
       $0.clients.keyWatches.endUnservedWatches()
     }
