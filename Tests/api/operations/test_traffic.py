@@ -9,17 +9,19 @@ from cluster import Cluster
 NODES = (1, 2, 3)
 
 
-class Traffic(unittest.TestCase):
-    def setUp(self):
-        self.cluster = Cluster("traffic")
-        self.addCleanup(self.cluster.destroy, keep=False)
-        self.cluster.settings = {node: {"FS_TEST_TRAFFIC_SECONDS": "3", "FILESTORED_CORES": "2"} for node in NODES}
-        self.cluster.start()
-        self.cluster.wait_ready()
-        self.sql("create table t (k int primary key, v int)")
+class Case(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster("traffic")
+        cls.addClassCleanup(cls.cluster.destroy, keep=False)
+        cls.cluster.settings = {node: {"FS_TEST_TRAFFIC_SECONDS": "3", "FILESTORED_CORES": "2"} for node in NODES}
+        cls.cluster.start()
+        cls.cluster.wait_ready()
+        cls.sql("create table t (k int primary key, v int)")
 
-    def sql(self, statement, node=1):
-        return self.cluster.call("POST", "/v1/sql", {"statement": statement}, {"fs-timeout-ms": "50000"}, node=node)
+    @classmethod
+    def sql(cls, statement, node=1):
+        return cls.cluster.call("POST", "/v1/sql", {"statement": statement}, {"fs-timeout-ms": "50000"}, node=node)
 
     def samples(self, node):
         """A node that has just started may not know the cluster version yet."""
@@ -44,6 +46,8 @@ class Traffic(unittest.TestCase):
         self.cluster.call("PUT", "/v1/tables/t/rows/1", {"v": 2}, node=3)
         self.cluster.call("GET", "/v1/tables/t/rows/1", node=3)
 
+
+class Traffic(Case):
     def test_every_node_records_the_requests_to_the_others(self):
         def has_all_kinds(sample):
             return sample["sql_statements"] > sample["sql_writes"] > 0 and sample["row_reads"] and sample["row_writes"]
@@ -55,11 +59,13 @@ class Traffic(unittest.TestCase):
 
     def test_only_statements_that_write_count_as_writes(self):
         before = self.cluster.metric(1, "filestore_sql_write_statements_total")
-        for statement in ("insert into t values (1, 1)", "select * from t", "update t set v = 2", "show work_mem", "delete from t"):
+        for statement in ("insert into t values (2, 1)", "select * from t", "update t set v = 2", "show work_mem", "delete from t"):
             self.assertEqual(self.sql(statement).status, 200)
         self.assertEqual(self.cluster.metric(1, "filestore_sql_write_statements_total") - before, 3)
 
-    @marks.full
+
+@marks.full
+class Failures(Case):
     def test_the_history_survives_the_loss_of_a_node_and_a_restart(self):
         cluster = self.cluster
         busy = self.wait_for_sample(1, "the writes of n3", lambda sample: sample["sql_writes"], self.work_on_n3)

@@ -117,7 +117,14 @@ class Restore(Case):
         self.succeeds(site, "check")
         self.assert_nothing_is_left(site)
 
+    def test_a_replaced_function_that_an_index_calls_indirectly_is_named(self):
+        self.check_replaced_functions("indirect", lambda caller, place: (caller, place) == ("quoted body", "index"))
+
+    @marks.full
     def test_a_function_that_was_replaced_is_restored_too_or_named(self):
+        self.check_replaced_functions("replaced", lambda caller, place: True)
+
+    def check_replaced_functions(self, prefix, is_chosen):
         callers = {
             "directly": ("", "g({})"),
             "quoted body": ("create function f(a int) returns int immutable language plpgsql as 'begin return SCHEMA.g(a); end'", "f({})"),
@@ -131,8 +138,8 @@ class Restore(Case):
             "domain": "create domain d as int check ({value} > 0); create table t (k d)"}
         site, outputs = self.site, {}
         self.addCleanup(site.sql.execute, "reset search_path")
-        for number, (caller, place) in enumerate(itertools.product(callers, places)):
-            schema, (definition, call) = f"replaced{number}", callers[caller]
+        for number, (caller, place) in enumerate(cell for cell in itertools.product(callers, places) if is_chosen(*cell)):
+            schema, (definition, call) = f"{prefix}{number}", callers[caller]
             self.addCleanup(site.sql.execute, f"drop schema {schema} cascade")
             point = site.commit(f"""
                 create schema {schema}; set search_path = {schema};

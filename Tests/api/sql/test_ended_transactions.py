@@ -9,6 +9,7 @@ import unittest
 
 import psycopg
 
+import marks
 import postgres
 import seeds
 from client import Database, retrying
@@ -41,17 +42,24 @@ PROBES = (
 
 
 class EndedTransactions(unittest.TestCase):
-    def test_a_lock_that_does_not_wait_ignores_them(self):
-        database = Database(self.addCleanup)
+    def setUp(self):
+        self.database = database = Database(self.addCleanup)
         with postgres.connect(database.cluster) as session:
             session.execute("create table anchor (k int primary key)")
         retrying(database.client.call, "POST", f"/v1/shards/{database.shards('anchor')[0]['id']}/leader", {"to": "n1"})
+
+    def test_the_rows_of_a_committed_load_are_not_skipped(self):
+        with postgres.connect(self.database.cluster) as session:
+            self.run_case(session, "t", size=9_000, write="load", layout="plain", ending="commit", probe=PROBES[0])
+
+    @marks.full
+    def test_a_lock_that_does_not_wait_ignores_them(self):
         generator = random.Random(SEED)
         for number in range(CASES):
             case = {
                 "size": generator.choice(SIZES), "write": generator.choice(list(WRITES)), "layout": generator.choice(list(LAYOUTS)),
                 "ending": generator.choice(ENDINGS), "probe": generator.choice(PROBES), "node": generator.choice((1, 2))}
-            with self.subTest(seed=SEED, number=number, **case), postgres.connect(database.cluster, node=case.pop("node")) as session:
+            with self.subTest(seed=SEED, number=number, **case), postgres.connect(self.database.cluster, node=case.pop("node")) as session:
                 self.run_case(session, f"t{number}", **case)
 
     def run_case(self, session, table, size, write, layout, ending, probe):

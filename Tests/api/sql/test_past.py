@@ -148,7 +148,15 @@ class Reading(OneNode):
             self.assertEqual(self.rows(f"select id, length(body), added from fs_as_of(null::mapped, {snapshot})"), [(1, 320000, 7)])
         self.fails("55000", f"select * from fs_as_of(null::young, {snapshot})")
 
+    def test_no_value_escapes_a_check_that_its_domain_has_gained(self):
+        self.check_changed_domains("checked", count=1)
+
+    @marks.full
     def test_no_value_escapes_a_constraint_that_its_domain_has_gained(self):
+        self.check_changed_domains("domains")
+
+    def check_changed_domains(self, prefix, count=None):
+        """Runs the first `count` cases, or all of them."""
         # The type of the column, and a value of it that contains -5.
         shapes = [("d", "-5"), ("outer_d", "-5"), ("d[]", "'{-5}'"), ("pair", "'(1,-5)'"), ("span", "'[-5,1)'")]
         # What precedes the snapshot, what follows it, and whether the past rows remain valid.
@@ -161,10 +169,10 @@ class Reading(OneNode):
             ("", "alter domain d add check (value > 0) not valid", True),
             ("", "alter table t add w other", True),
             ("alter domain d add constraint c check (value < 0)", "alter domain d rename constraint c to e; comment on domain d is 'x'", True)]
-        for number, ((column, literal), (before, after, is_valid)) in enumerate(itertools.product(shapes, changes)):
+        for number, ((column, literal), (before, after, is_valid)) in enumerate(itertools.islice(itertools.product(shapes, changes), count)):
             with self.subTest(column=column, after=after):
                 self.sql.execute(f"""
-                    create schema domains{number}; set search_path = domains{number};
+                    create schema {prefix}{number}; set search_path = {prefix}{number};
                     create domain d as int; create domain outer_d as d; create domain other as int;
                     create type pair as (a int, b d); create type span as range (subtype = d);
                     create table t (v {column}); insert into t values ({literal}), (null)""")
@@ -194,14 +202,22 @@ class Reading(OneNode):
                     self.assertIn(error.sqlstate, ["72000", "55000"], error)
             self.sql.execute("reset filestore.as_of")
 
+    def test_the_truncated_rows_of_a_table_of_the_row_api_can_be_read(self):
+        self.check_former_rows("truncated", count=1)
+
+    @marks.full
     def test_the_former_rows_of_a_table_of_the_row_api_can_be_read(self):
+        self.check_former_rows("typed")
+
+    def check_former_rows(self, prefix, count=None):
+        """Runs the first `count` cases, or all of them."""
         changes = ["truncate {}", "alter table {} alter v type text using v || '.'", "alter table {0} drop constraint {0}_pkey",
                    "call fs_rewrite('{}')", "call fs_distribute('{{{}}}', by => 'k', groups => 2)"]
         layouts = [{}, {"partition": "hash", "shards": 3}]
         columns = [{"name": "k", "type": "int64"}, {"name": "v", "type": "text"}]
-        for number, (change, layout) in enumerate(itertools.product(changes, layouts)):
+        for number, (change, layout) in enumerate(itertools.islice(itertools.product(changes, layouts), count)):
             with self.subTest(change, **layout):
-                table = f"typed{number}"
+                table = f"{prefix}{number}"
                 self.assertEqual(self.cluster.call("POST", "/v1/tables", {"name": table, "columns": columns, "primary_key": ["k"], **layout}).status, 201)
                 # The rows need several pages.
                 snapshot = self.commit(f"insert into {table} select k, repeat('x', 4000) || k from generate_series(1, 300) k")

@@ -8,6 +8,7 @@ import unittest
 
 import psycopg
 
+import marks
 import postgres
 from client import Database
 
@@ -37,7 +38,14 @@ def traps(functions):
 
 
 class Extensions(unittest.TestCase):
+    def test_the_creator_of_the_schema_for_hints_gains_nothing(self):
+        self.check(lambda name: name == "pg_hint_plan")
+
+    @marks.full
     def test_the_creator_of_the_schema_gains_nothing(self):
+        self.check(lambda name: True)
+
+    def check(self, is_chosen):
         self.session = session = self.enterContext(postgres.connect(Database(self.addCleanup).cluster))
         session.execute("create role author; alter database filestore owner to author")
         text = "".join(next(SOURCES.rglob(file)).read_text() for file in FILES)
@@ -50,7 +58,7 @@ class Extensions(unittest.TestCase):
         extensions = session.execute(
             "select distinct name, coalesce(schema, 'prepared') from pg_available_extension_versions where name <> 'plpgsql' order by 1").fetchall()
         self.assertLessEqual(set(USES), {name for name, _ in extensions})
-        for name, schema in extensions:
+        for name, schema in (extension for extension in extensions if is_chosen(extension[0])):
             with self.subTest(name), session.transaction(force_rollback=True):
                 session.execute(f"set role author; create schema {schema}; set search_path = {schema}; {traps(functions)}; reset role; reset search_path")
                 session.execute(f'create extension "{name}" schema {schema} cascade')
