@@ -4,6 +4,7 @@ A program chooses the type of the key, the session's settings, and what happens 
 rejected, but a job that has been accepted must finish, and must change nothing else than was requested.
 """
 
+import contextlib
 import os
 import random
 import subprocess
@@ -48,6 +49,11 @@ COLUMN_CHANGES = ["alter twice set expression as (id * {n})", "alter v set defau
 COLUMNS_OF_LEAVES = """
     select distinct attname::text, attnotnull, pg_get_expr(adbin, adrelid) from pg_attribute left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
     where attname in ('v', 'twice') and attrelid = any(%s::text[]::regclass[])"""
+PARTITIONS = "select relid::text from pg_partition_tree('t') where level > 0 order by 1"
+ROWS_OF_PAUSED_PARTITIONS = """
+    select (k, id)::text from t where tableoid in (
+        select below.relid from pg_class, pg_partition_tree(oid) below where relispartition and 'expiry_paused=true' = any(reloptions))
+    order by 1"""
 # A role can have so many unfinished jobs.
 PROGRAMS = 8
 JOBS = 7
@@ -63,6 +69,7 @@ class Program:
         self.transcript = []
         self.settings = {}
         self.is_paused = False
+        self.has_partitions_by_hand = self.chance(0.6)
         # The changes that only a partition has got.
         self.own_changes = []
         with postgres.connect(cluster) as session:
@@ -100,11 +107,12 @@ class Program:
 
     def create_tables(self):
         columns = f"k {self.key}, id int, v int, twice int generated always as (id * 2) stored, until timestamptz, primary key (k, id)"
-        is_partitioned = self.chance(0.4)
+        is_partitioned = self.has_partitions_by_hand
         self.run(f"{TYPES}; create table twin ({columns})")
         self.run(f"create table t ({columns}){' partition by hash (k)' * is_partitioned} with (expiry_column = until)")
-        for remainder in range(2 * is_partitioned):
-            self.run(f"create table by_hand_{remainder} partition of t for values with (modulus 2, remainder {remainder})")
+        modulus = self.random.choice([1, 2])
+        for remainder in range(modulus * is_partitioned):
+            self.run(f"create table by_hand_{remainder} partition of t for values with (modulus {modulus}, remainder {remainder})")
         rows = ", ".join(f"('{value}', {number}, {number})" for value in KEYS[self.key][0] for number in (1, 2))
         self.run(f"insert into t values {rows}; insert into twin values {rows}")
 
@@ -115,6 +123,31 @@ class Program:
             self.own_changes.append(change)
         except errors.WrongObjectType:
             pass
+
+    def give_partitions_waits(self):
+        """Some partitions get due rows and a long wait, and others a short wait without due rows. No job may let a row expire."""
+        # A pause or a wait of the table would hide the loss of theirs. Resuming without due rows ends both.
+        self.run("alter table t set (expiry_paused = true); update t set until = null; update twin set until = null")
+        self.run("alter table t reset (expiry_paused)")
+        self.is_paused = False
+        partitions = self.column(PARTITIONS)
+        for partition in self.random.sample(partitions, min(3, len(partitions))):
+            until, delay = ("'2020-01-01 00:00+00'", "1h") if self.chance(0.7) else ("null", "1ms")
+            # At this level, a wait follows even if no row is due.
+            self.run(f"""begin isolation level repeatable read; set local filestore.expiry_delay = '{delay}';
+                         alter table {partition} set (expiry_paused = true); update {partition} set until = {until};
+                         update twin set until = {until} where (k, id) in (select k, id from {partition});
+                         alter table {partition} reset (expiry_paused); commit""")
+
+    def pause_partitions(self):
+        """Returns the partitions that have accepted a pause during a job."""
+        paused = []
+        for partition in self.column(PARTITIONS):
+            if self.chance(0.5):
+                with contextlib.suppress(errors.ObjectInUse):
+                    self.run(f"alter table {partition} set (expiry_paused = true)")
+                    paused.append(partition)
+        return paused
 
     def disturb(self):
         """These statements must also work during a job."""
@@ -137,7 +170,10 @@ class Program:
         return "fs_distribute", f"'{{t:k}}', groups => {self.random.choice([1, 2])}", lambda: None
 
     def undistribution(self):
-        return "fs_undistribute", "'{t}'", lambda: None
+        def finish():
+            self.has_partitions_by_hand = False
+
+        return "fs_undistribute", "'{t}'", finish
 
     def split(self):
         return "fs_split_group", "'t', 0", lambda: None
@@ -156,26 +192,40 @@ class Program:
         return "fs_isolate", f"'t', '{text}'", check
 
     def jobs(self):
-        """Yields once for each request, while its job is held."""
+        """Yields twice for each request: while its job is held, and when expiry must get a turn after the job."""
         self.create_tables()
         for _ in range(JOBS):
             self.settings = {name: self.random.choice(values) for name, values in SETTINGS.items()}
             self.apply_settings()
             if self.leaves() and self.chance(0.4):
                 self.change_partition()
+            if self.has_partitions_by_hand and self.chance(0.8):
+                self.give_partitions_waits()
             requests = [self.isolation, self.isolation, self.split, self.undistribution] if self.leaves() else [self.distribution] * 2
             procedure, arguments, finish = self.random.choice([self.alteration, *requests])()
-            job = self.request(procedure, arguments)
+            phase = self.random.choice(["start", "copy", "exchange"])
+            # Only an alteration makes rows due, so the delay of another job must not matter.
+            if procedure != "fs_rewrite":
+                self.run("set filestore.expiry_delay = 0")
+            job = self.request(procedure, arguments, phase)
+            self.apply_settings()
             columns = self.columns_of_leaves()
             self.disturb()
+            # Before the start, the pause of a partition is an obstacle.
+            paused = self.pause_partitions() if self.has_partitions_by_hand and phase != "start" else []
+            protected = self.column(ROWS_OF_PAUSED_PARTITIONS)
             yield
             if job:
                 self.run(f"call fs_resume_rewrite({job})")
                 finish()
                 assert columns <= self.columns_of_leaves(), f"lost: {columns - self.columns_of_leaves()}"
+            assert self.column(ROWS_OF_PAUSED_PARTITIONS) == protected, f"the pauses no longer cover exactly {protected}"
+            yield
             self.check()
+            for partition in paused:
+                self.run(f"alter table {partition} reset (expiry_paused)")
 
-    def request(self, procedure, arguments):
+    def request(self, procedure, arguments, phase):
         """Returns the job, or None if a dry run shows that the request would be rejected."""
         try:
             obstacles = self.run(f"call {procedure}({arguments}, dry_run => true)").fetchone()[1]["obstacles"]
@@ -186,11 +236,11 @@ class Program:
             assert self.own_changes, obstacles
             self.run("; ".join(f"alter table t {change}" for change in self.own_changes))
             self.own_changes = []
-            return self.request(procedure, arguments)
+            return self.request(procedure, arguments, phase)
         if obstacles:
             assert all("already isolated" in obstacle for obstacle in obstacles), obstacles
             return None
-        return self.run(f"call {procedure}({arguments}, pause_before => '{self.random.choice(['start', 'copy', 'exchange'])}')").fetchone()[0]
+        return self.run(f"call {procedure}({arguments}, pause_before => '{phase}')").fetchone()[0]
 
     def check(self):
         found, expected = (self.column(f"select (to_jsonb(r) - 'twice')::text from {table} r order by 1") for table in ("t", "twin"))
@@ -216,12 +266,20 @@ class RandomJobs(unittest.TestCase):
         subprocess.run([FSCLUSTER, "restore", backups, "--directory", target.path], check=True, capture_output=True, timeout=300)
         return target
 
+    def await_expiry(self, cluster):
+        """Returns once expiry has examined every table, and has deleted a row of another one."""
+        with postgres.connect(cluster) as session:
+            session.execute("create table if not exists probe (until timestamptz) with (expiry_column = until); alter table probe reset (expiry_paused)")
+            for _ in range(2):
+                session.execute("insert into probe values (now())")
+                cluster.wait(lambda: not session.execute("table probe").fetchall(), "the probe has expired", 120, pause=0.2)
+
     def test_random_jobs_change_only_what_was_requested(self):
         cluster = self.new_cluster()
         running = {program: program.jobs() for program in (Program(seed, cluster) for seed in seeds.seeds(0, PROGRAMS))}
         for program in running:
             self.addCleanup(lambda program=program: program.session.close())
-        for number in range(JOBS + 1):
+        for number in range(2 * JOBS + 1):
             for program, jobs in list(running.items()):
                 with self.subTest(program.database):
                     try:
@@ -229,7 +287,9 @@ class RandomJobs(unittest.TestCase):
                     except (AssertionError, psycopg.Error) as error:
                         del running[program]
                         self.fail("\n".join([*program.transcript, repr(error)]))
-            if number == 1:
+            if number % 2 == 1:
+                self.await_expiry(cluster)
+            if number == 2:
                 cluster = self.restored(cluster)
                 for program in running:
                     program.continue_after_restore(cluster)
