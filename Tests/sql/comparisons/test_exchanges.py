@@ -367,6 +367,24 @@ class OtherChanges(Case):
         self.fails(errors.ObjectInUse, "alter table a set (expiry_paused = true)")
         self.resume(job)
 
+    def test_a_partition_whose_rows_move_to_a_sibling_cannot_be_paused(self):
+        self.admin.execute("create table t (k int) partition by hash (k); create table a partition of t for values with (modulus 1, remainder 0)")
+        self.admin.execute("call fs_isolate('t', '1')")
+        job = self.hold("fs_isolate('t', '2')")
+        self.assertIn('table "t" instead', self.fails(errors.ObjectInUse, "alter table a_rest set (expiry_paused = true)").message_hint)
+        self.admin.execute("alter table a set (expiry_paused = true)")
+        self.resume(job)
+        self.assertEqual(self.value("select reloptions from pg_class where relname = 'a'"), ["expiry_paused=true"])
+
+    def test_expiry_that_a_new_owner_has_stopped_is_an_obstacle(self):
+        self.admin.execute("""
+            create role former_owner; create table t (k int, due timestamptz) partition by hash (k);
+            create table a partition of t for values with (modulus 1, remainder 0); alter table a owner to former_owner;
+            alter table a set (expiry_column = due, expiry_interval = '1 day'); alter table a owner to current_user""")
+        self.assertIn("has its own expiry", self.fails(errors.FeatureNotSupported, "call fs_undistribute('{t}')").message_primary)
+        self.admin.execute("alter table a reset (expiry_column)")
+        self.admin.execute("call fs_undistribute('{t}')")
+
     def test_a_drop_cancels_the_job_and_frees_the_other_tables(self):
         self.admin.execute(SHOP)
         job = self.hold(DISTRIBUTE_SHOP)

@@ -17,6 +17,7 @@ struct RewriteReaction: CatalogReaction {
     for table in change.tables {
       guard let old = table.old, let mark = old.rewrite else { continue }
       if let new = table.new {
+        try checkKeepsExpiry(from: old, to: new, job: mark.job)
         guard isHarmless(from: old, to: new, job: mark.job) else { throw SQLError.beingRewritten(old, by: mark.job) }
       } else {
         try editor.discardStorage(mark.outcome?.storage ?? [])
@@ -69,12 +70,10 @@ struct RewriteReaction: CatalogReaction {
     if let job = table.rewrite?.job { throw SQLError.beingRewritten(table, by: job) }
   }
 
-  /// The `UnfrozenProperties` may change, except that a new foreign key to the table is not part of the plan, and that the expiry of a
-  /// partition would be dropped with it. Once the job has lost a table, the others may also lose the parts that have depended on that
-  /// one, unless their writers need those for the new storage.
+  /// The `UnfrozenProperties` may change, except that a new foreign key to the table is not part of the plan. Once the job has lost a
+  /// table, the others may also lose the parts that have depended on that one, unless their writers need those for the new storage.
   private func isHarmless(from old: TableDescriptor, to new: TableDescriptor, job: OID) -> Bool {
     guard Set(old.referencedBy).isSuperset(of: new.referencedBy) else { return false }
-    guard old.expiryOptions == new.expiryOptions || !isDroppedByExchange(old) else { return false }
     var expected = old
     expected.unfrozen = new.unfrozen
     if catalog.members(ofRewrite: job) == nil {
@@ -88,8 +87,23 @@ struct RewriteReaction: CatalogReaction {
     return expected.json == new.json
   }
 
-  private func isDroppedByExchange(_ table: TableDescriptor) -> Bool {
-    ([table] + catalog.ancestors(of: table)).contains { $0.rewrite?.outcome?.dropped.contains(table.oid) == true }
+  /// The pause of a partition would not cover the rows that leave it. For the same reason, it is an obstacle to the plan. Throws 55006.
+  private func checkKeepsExpiry(from old: TableDescriptor, to new: TableDescriptor, job: OID) throws {
+    guard old.expiryOptions != new.expiryOptions, losesRows(old), let root = catalog.ancestors(of: old).last else {
+      return
+    }
+    var error = SQLError.beingRewritten(old, by: job)
+    error.hint = "The job moves the rows of this partition. Pause the expiry of table \"\(root.name)\" instead."
+    throw error
+  }
+
+  /// Whether some of a table's rows will be neither in it nor below it after the exchange.
+  private func losesRows(_ table: TableDescriptor) -> Bool {
+    let outcomes: [RewriteOutcome] = ([table] + catalog.ancestors(of: table)).compactMap { $0.rewrite?.outcome }
+    if outcomes.contains(where: { $0.dropped.contains(table.oid) }) { return true }
+    // A source that is one of several destinations remains a leaf, and the others are beside it.
+    let destinations: [OID] = table.rewrite?.target?.destinations.map { $0.table.oid } ?? []
+    return destinations.count > 1 && destinations.contains(table.oid)
   }
 
   /// A new foreign key changes the referenced table, so only the copies in new partitions get here. They are harmless.

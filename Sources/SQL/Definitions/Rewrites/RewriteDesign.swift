@@ -193,7 +193,10 @@ final class RewriteDesign {
     }
     if partition.rowSecurity.isEnabled || !partition.rowSecurity.policies.isEmpty { own.append("row-level security") }
     if !partition.publications.isEmpty { own.append("membership in a publication") }
-    if partition.expiryColumn != nil || partition.expiryOptions.isPaused { own.append("expiry") }
+    // The exchange passes on the wait.
+    if partition.expiryColumn != nil || partition.isExpiryRevoked || partition.expiryOptions.isPaused {
+      own.append("expiry")
+    }
     if partition.disabledForeignKeys != nil { own.append("disabled foreign keys") }
     for part in own {
       reject(
