@@ -282,6 +282,39 @@ class Guards(Case):
         self.await_poll()
         self.assertEqual([self.count(table) for table in ("converted", "gathered", "prompt")], [1, 1, 0])
 
+    def give_wait(self, table, delay, ends):
+        """At repeatable read, the wait follows even if no row is due."""
+        self.sql.execute(f"""begin isolation level repeatable read; set local filestore.expiry_delay = '{delay}';
+                             alter table {table} set (expiry_paused = true); update {table} set ends = {ends};
+                             alter table {table} reset (expiry_paused); commit""")
+
+    @marks.full
+    def test_no_job_shortens_a_wait(self):
+        # The keys 1 and 2 are in partition 0, and 3 is in partition 1. A job for a group includes all tables of one owner.
+        cases = {
+            "merged": ([], "merged_0", "merged_1", "fs_undistribute('{merged}')"),
+            "halved": ([], "halved_1", "halved_0", "fs_split_group('halved', 0)"),
+            "parted": (["1"], "parted_0_rest", "parted_1", "fs_isolate('parted', '2')"),
+            "relinked": (["1"], "relinked_0", "relinked_1", "fs_split_group('relinked', 0)"),
+            "recast": ([], "recast", None, "fs_rewrite('recast', $$alter ends type timestamptz using coalesce(ends, 'infinity')$$)"),
+        }
+        self.sql.execute("set filestore.expiry_delay = 0")
+        for table, (isolated, long, short, job) in cases.items():
+            self.sql.execute(f"""
+                create role owner_of_{table}; grant create on schema public to owner_of_{table}; set role owner_of_{table};
+                create table {table} {COLUMNS} partition by hash (k) {EXPIRING};
+                create table {table}_0 partition of {table} for values with (modulus 2, remainder 0);
+                create table {table}_1 partition of {table} for values with (modulus 2, remainder 1);
+                insert into {table} values (1), (2), (3); reset role""")
+            for value in isolated:
+                self.sql.execute(f"call fs_isolate('{table}', '{value}')")
+            self.give_wait(long, "1h", PAST)
+            if short:
+                self.give_wait(short, "1ms", "null")
+            self.sql.execute(f"call {job}")
+        self.await_poll()
+        self.assertEqual({table: self.count(table) for table in cases}, dict.fromkeys(cases, 3))
+
     def test_bad_values(self):
         self.sql.execute(f"create table plain {COLUMNS}")
         for code, parameters in (

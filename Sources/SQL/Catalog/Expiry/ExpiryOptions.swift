@@ -85,6 +85,16 @@ package struct ExpiryWait: Codable, Equatable, Sendable {
 
   /// Whether an earlier job may not have finished it. `time` is in microseconds since 1970.
   package func isRecent(at time: Int64) -> Bool { time - Self.commitTime - 1_000 * milliseconds < announcedAt }
+
+  /// Returns the wait that counts for a table, given its own and those of the tables above it.
+  package static func latest(of waits: [ExpiryWait]) -> ExpiryWait? { waits.max { $0.announcedAt < $1.announcedAt } }
+
+  /// Returns one wait that ends no earlier than any of several, or nil if there are none.
+  package static func covering(_ waits: [ExpiryWait]) -> ExpiryWait? {
+    guard let last = latest(of: waits) else { return nil }
+    let lengths: [Int64] = waits.filter { $0.isRecent(at: last.announcedAt) }.map { $0.milliseconds }
+    return ExpiryWait(announcedAt: last.announcedAt, milliseconds: lengths.max() ?? last.milliseconds)
+  }
 }
 
 /// One condition under which the rows of a stored table are deleted.

@@ -9,17 +9,11 @@ package struct UnfrozenProperties {
   fileprivate var referencedBy: [OID] = []
   /// The emergency stop of expiry must not wait for a job, and a restore sets it in all tables.
   fileprivate var isExpiryPaused = false
-  /// Resuming sets it, and so does an exchange that converts an expiry column.
+  /// Resuming sets it, and so does an exchange that moves rows or converts an expiry column.
   fileprivate var expiryWait: ExpiryWait?
 
   /// The values of a new table.
   static var initial: UnfrozenProperties { UnfrozenProperties() }
-
-  /// Takes over what must outlast a partition that the exchange replaces: a wait for rows that were made due in that partition alone.
-  package mutating func absorb(_ partition: UnfrozenProperties) {
-    guard let wait = partition.expiryWait, wait.announcedAt > (expiryWait?.announcedAt ?? Int64.min) else { return }
-    expiryWait = wait
-  }
 }
 
 extension TableDescriptor {

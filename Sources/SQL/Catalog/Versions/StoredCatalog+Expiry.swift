@@ -22,12 +22,17 @@ extension StoredCatalog {
     ([table] + ancestors(of: table)).first { $0.expiryOptions.isPaused }
   }
 
+  /// Returns the wait that counts for a table's rows, also while their expiry is paused.
+  package func expiryWait(of table: TableDescriptor) -> ExpiryWait? {
+    ExpiryWait.latest(of: ([table] + ancestors(of: table)).compactMap { $0.expiryOptions.wait })
+  }
+
   /// Returns a rule for each of the table's `expiryColumns`, or none while its expiry is paused. If several levels of a partitioned
   /// table name one column, the shortest interval counts.
   package func expiryRules(of table: TableDescriptor) -> [ExpiryRule] {
     guard tablePausingExpiry(of: table) == nil else { return [] }
     let levels = [table] + ancestors(of: table)
-    let wait = levels.compactMap { $0.expiryOptions.wait }.max { $0.announcedAt < $1.announcedAt }
+    let wait = expiryWait(of: table)
     var rules: [ExpiryRule] = []
     for source in levels {
       guard let column = table.column(matchingExpiryColumnOf: source) else { continue }

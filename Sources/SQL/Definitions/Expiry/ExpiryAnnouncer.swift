@@ -44,7 +44,7 @@ struct ExpiryAnnouncer {
   /// The exchange of an online rewrite reads no rows and has no client. It always gets the wait, of which its plan has warned.
   func announceIfDue(in oid: OID) throws {
     guard let changed = catalog.table(oid), hasRules(changed) else { return }
-    guard !editor.isOnlineRewrite else { return try record(newWait(), in: changed) }
+    guard !editor.isOnlineRewrite else { return try record(waitOfExchange(in: changed), in: changed) }
     try editor.refresh()
     guard let table = catalog.table(oid), case let due = try dueRows(in: table), due.count > 0 || !due.isExact else {
       return
@@ -56,7 +56,7 @@ struct ExpiryAnnouncer {
   /// while the table's expiry is paused.
   func warningOfExchange(in table: TableDescriptor) throws -> String? {
     guard hasRules(table) else { return nil }
-    let start = startOfDeletion(in: table, after: "the exchange", waiting: try newWait())
+    let start = startOfDeletion(in: table, after: "the exchange", waiting: try waitOfExchange(in: table))
     return "The conversion can make rows due for expiry in table \"\(table.name)\"; \(start)."
   }
 
@@ -82,6 +82,16 @@ struct ExpiryAnnouncer {
     let milliseconds = editor.session.settings.current.expiryDelayMilliseconds
     guard milliseconds > 0, try editor.node.isFinalized(at: .fourth) else { return nil }
     return ExpiryWait(announcedAt: editor.node.bestKnownTime, milliseconds: milliseconds)
+  }
+
+  /// Unlike a statement, an exchange shortens no wait, because that may have been announced after the job's plan.
+  private func waitOfExchange(in table: TableDescriptor) throws -> ExpiryWait? {
+    let stored = catalog
+    let time = editor.node.bestKnownTime
+    var waits: [ExpiryWait] = stored.leaves(of: table).compactMap { stored.expiryWait(of: $0) }
+    waits.removeAll { !$0.isRecent(at: time) }
+    if let wait = try newWait() { waits.append(wait) }
+    return ExpiryWait.covering(waits)
   }
 
   private func startOfDeletion(in table: TableDescriptor, after event: String, waiting wait: ExpiryWait?) -> String {

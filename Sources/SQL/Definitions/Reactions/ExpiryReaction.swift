@@ -28,7 +28,8 @@ struct ExpiryReaction: CatalogReaction {
       editor.notices.add(warning, SQLState("01000"), severity: .warning)
     }
     for table in change.tables { try reconcileIndexes(of: table.oid, formerly: table.old) }
-    for table in change.tables {
+    // An exchange links a partition only to a parent with the same rules, and has passed on its wait.
+    for table in change.tables where !editor.isOnlineRewrite {
       // A change that is seen for the second time has its wait already.
       guard let old = table.old, let new = table.new, old.partitionOf?.parent != new.partitionOf?.parent,
         old.expiryOptions.wait == new.expiryOptions.wait, !new.isGeneratedPartition

@@ -146,17 +146,32 @@ struct RewriteExchange {
       }
       if let position = positions[old.oid] { saved[position] = new } else { saved.append(new) }
     }
-    let replaced = locked.filter { dropped.contains($0.oid) }
-    for partition in replaced {
-      let root = catalog.stored.ancestors(of: partition).last?.oid
-      if let position = saved.firstIndex(where: { $0.oid == root }) {
-        saved[position].unfrozen.absorb(partition.unfrozen)
-      }
-    }
-    for partition in replaced { try drop(partition) }
+    passOnExpiryWaits(from: locked, to: &saved)
+    for partition in locked where dropped.contains(partition.oid) { try drop(partition) }
     // Unlike `SchemaEditor.add`, this applies no default privileges.
     for table in saved { try editor.save(.table(table)) }
     try editor.discardStorage(locked.compactMap { $0.rewrite?.target?.sources })
+  }
+
+  /// Keeps each row under the wait of its expiry, wherever the row or its partition moves. A leaf gets a wait of its own only if those
+  /// of the tables above it are not enough. `saved` must have the ancestors of all its tables.
+  private func passOnExpiryWaits(from locked: [TableDescriptor], to saved: inout [TableDescriptor]) {
+    // Never iterated.
+    var incoming: [OID: [ExpiryWait]] = [:]
+    for leaf in locked where !leaf.isPartitioned {
+      guard let wait = catalog.stored.expiryWait(of: leaf) else { continue }
+      let destinations: [OID] = leaf.rewrite?.target?.destinations.map { $0.table.oid } ?? [leaf.oid]
+      for oid in destinations { incoming[oid, default: []].append(wait) }
+    }
+    // Never iterated.
+    let positions = Dictionary(uniqueKeysWithValues: saved.enumerated().map { ($1.oid, $0) })
+    for position in saved.indices {
+      guard let needed = ExpiryWait.covering(incoming[saved[position].oid] ?? []) else { continue }
+      var levels: [TableDescriptor] = [saved[position]]
+      while let link = levels.last?.partitionOf, let parent = positions[link.parent] { levels.append(saved[parent]) }
+      let present = ExpiryWait.latest(of: levels.compactMap { $0.expiryOptions.wait })
+      if needed != present { saved[position].expiryOptions.wait = needed }
+    }
   }
 
   /// The successors would undo a change that has bypassed `RewriteReaction`, as a tool that edits the rows of the catalog does.
