@@ -14,13 +14,13 @@ struct FormerRecords {
   init(_ transaction: SQLTransaction) { self.transaction = transaction }
 
   /// Returns the result of a write that must not be executed, or nil if no former storage has a record of its key. `first` is its first
-  /// operation, which concerns `table`.
-  func result(of write: IdempotentWrite, startingWith first: WriteItem, in table: RowTable) throws -> CommandResult? {
-    let descriptor = table.descriptor
-    let root = descriptor.partitionOf == nil ? descriptor : transaction.stored.ancestors(of: descriptor).last
-    guard let candidates = root?.formerStorage, !candidates.isEmpty else { return nil }
+  /// operation, and `step` is that operation after `WriteStep.anchor`.
+  func result(of write: IdempotentWrite, startingWith first: WriteItem, as step: WriteStep) throws -> CommandResult? {
+    let table = step.table
+    let candidates = formerStorage(from: step.anchorPartition?.descriptor ?? table.descriptor)
+    guard !candidates.isEmpty else { return nil }
     let values = try key(of: first, in: table)
-    for former in candidates where node.bestKnownTime < former.expiry {
+    for former in FormerStorage.unexpired(among: candidates, at: node.bestKnownTime) {
       if let values, !former.mayHaveHad(key: values, of: table.keyTypes) { continue }
       guard let layout = try layout(of: former) else { continue }
       // A key that the former storage could not encode has no record there.
@@ -29,10 +29,21 @@ struct FormerRecords {
           try? RowTable.anchor(for: write.key, keyTypes: former.keyTypes, in: layout)
         }
       guard let anchor else { continue }
+      if let found = try InheritedRecords(transaction).result(for: write.key, row: anchor, of: former.table) {
+        return found
+      }
       let earlier = IdempotentWrite(key: write.key, anchor: anchor, fingerprint: write.fingerprint)
       if let found = try node.earlierResult(of: earlier) { return found }
     }
     return nil
+  }
+
+  /// Returns what a table and its ancestors list. Any of them may have been attached since an exchange.
+  private func formerStorage(from table: TableDescriptor) -> [FormerStorage] {
+    guard table.partitionOf != nil else { return table.formerStorage }
+    var found = table.formerStorage
+    for ancestor in transaction.stored.ancestors(of: table) { found += ancestor.formerStorage }
+    return found
   }
 
   /// Returns nil if the sweeper has removed the storage, because this node's clock is behind.

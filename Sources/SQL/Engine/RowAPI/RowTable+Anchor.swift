@@ -22,8 +22,8 @@ extension RowTable {
   /// Returns the partition that stores such a record. It must be the same in every attempt, so only the request may decide.
   ///
   /// The values that the request gives lead to the leaf that it writes. The anchor's own values choose among hash partitions and generated
-  /// ones. In another list or range they could belong to a partition that is created between two attempts, so the named table then takes
-  /// the record.
+  /// ones. In another list or range they could belong to a partition that is created between two attempts, so that partitioned table then
+  /// takes the record. A table above it must not, because a split can turn the same values to a leaf while that table keeps its storage.
   func anchorPartition(for key: IdempotencyKey, given: Assignments, _ routes: RowRoutes) throws -> RowPartition {
     let values = Self.anchorValues(for: key, keyTypes: keyTypes)
     return try routes.partition { number, level in

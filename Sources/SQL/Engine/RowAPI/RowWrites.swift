@@ -84,7 +84,7 @@ struct RowWrites {
             throw SQLError.generatedPartition(step.table.descriptor, cannot: "write to", in: transaction.stored)
           }
           if let write,
-            let earlier = try FormerRecords(transaction).result(of: write, startingWith: items[0], in: steps[0].table)
+            let earlier = try FormerRecords(transaction).result(of: write, startingWith: items[0], as: steps[0])
           {
             return earlier
           }

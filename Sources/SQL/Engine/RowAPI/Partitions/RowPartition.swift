@@ -38,7 +38,7 @@ final class RowPartition {
     positions = try descriptor.positions(ofColumnsOf: named)
   }
 
-  /// False for the named table in place of a leaf.
+  /// False for a partitioned table in place of a leaf.
   var isLeaf: Bool { !descriptor.isPartitioned }
 
   /// Throws 23514 unless a row can be stored here.

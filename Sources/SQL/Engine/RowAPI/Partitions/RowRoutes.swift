@@ -58,7 +58,7 @@ final class RowRoutes {
   /// Descends the tree with those values of the primary key that each level needs.
   ///
   /// - Parameter value: Gets the number of a column within the primary key, and the partitioned table that needs it. Nil ends the search.
-  /// - Returns: `root()` if there is no leaf, or a value is missing.
+  /// - Returns: `root()` if there is no leaf, or the partitioned table for which a value is missing.
   func partition(by value: (Int, TableDescriptor) throws -> Datum?) throws -> RowPartition {
     var level = table.descriptor
     while level.isPartitioned {
@@ -68,7 +68,7 @@ final class RowRoutes {
         guard let number = number(of: column, in: level, among: table.descriptor.primaryKey) else {
           throw SQLError.lacksPrimaryKey(level, of: table.descriptor)
         }
-        guard let known = try value(number, level) else { return try root() }
+        guard let known = try value(number, level) else { return try partition(level) }
         values.append(known)
       }
       guard let position = map.position(of: values) else { return try root() }
