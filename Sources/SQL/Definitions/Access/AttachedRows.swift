@@ -16,10 +16,21 @@ struct AttachedRows {
   /// Returns a lease that has a row in one of these tables or below them, or nil if there is none. The result stays valid only while the
   /// tables are locked against writers.
   func lease(withRowsIn oids: [OID]) throws -> (id: String, table: TableDescriptor)? {
+    let catalog = editor.names.catalog.stored
+    return try lease(withRowsNamedBy: Set(oids + oids.flatMap { catalog.descendants(of: $0) }.map { $0.oid }))
+  }
+
+  /// Like `lease(withRowsIn:)`, but only for rows whose write has named one of these partitions. Such a row is no longer found once it has
+  /// left that partition.
+  func lease(withRowsWrittenTo partitions: [TableDescriptor]) throws -> (id: String, table: TableDescriptor)? {
+    // No write names a generated partition.
+    try lease(withRowsNamedBy: Set(partitions.filter { !$0.isGeneratedPartition }.map { $0.oid }))
+  }
+
+  private func lease(withRowsNamedBy wanted: Set<OID>) throws -> (id: String, table: TableDescriptor)? {
+    guard !wanted.isEmpty else { return nil }
     try editor.node.perform(.refreshDirectory)
     guard let stored = ServiceTable(ClientLeaseTable.name, editor.node) else { return nil }
-    let catalog = editor.names.catalog.stored
-    let wanted = Set(oids + oids.flatMap { catalog.descendants(of: $0) }.map { $0.oid })
     return try editor.node.autonomously { storage -> (id: String, table: TableDescriptor)? in
       for id in try leases(in: stored, storage) {
         let table = try tables(ofLease: id, in: stored, storage).first { wanted.contains($0.oid) }

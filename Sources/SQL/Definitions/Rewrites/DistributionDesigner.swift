@@ -191,6 +191,7 @@ struct DistributionDesigner {
     let partitions = catalog.stored.descendants(of: table.oid)
     let leaves = partitions.filter { !$0.isPartitioned }
     for partition in partitions { try design.checkHasNothingOfItsOwn(partition) }
+    try design.checkHasNoAttachedRows(leaving: partitions)
     for leaf in leaves
     where !leaf.isGeneratedPartition && ReplicaIdentity(of: leaf).kind != ReplicaIdentity(of: table).kind {
       design.reject(

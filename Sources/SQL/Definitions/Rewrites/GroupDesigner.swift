@@ -119,6 +119,7 @@ struct GroupDesigner {
     }
     let dropped = share.table.isPartitioned ? [share.table, share.rest] : [share.table]
     for partition in dropped { try design.checkHasNothingOfItsOwn(partition) }
+    try design.checkHasNoAttachedRows(leaving: dropped)
     let owners: [Int?] = try share.isolated.map { try remainder(of: $0, in: share, modulus: modulus) }
     for leaf in share.isolated { design.include(leaf) }
     design.addStep(
@@ -263,6 +264,8 @@ struct GroupDesigner {
   private func isolate(_ value: Datum, written text: String, in share: Share) throws {
     let source = share.rest
     try design.checkHasNothingOfItsOwn(source)
+    // At the first isolation, the rows stay below the source.
+    if share.table.isPartitioned { try design.checkHasNoAttachedRows(leaving: [source]) }
     let key = try Self.key(.list, of: share, for: source)
     let bound = try key.encode(.list(values: [value]))
     let column = source.column(key.columns[0].id).name

@@ -178,6 +178,16 @@ final class RewriteDesign {
       advice: "Use fewer groups, and split them afterwards.", state: .programLimitExceeded)
   }
 
+  /// Checks partitions whose rows move to other tables. Rows can be attached at any time, so the exchange checks this again.
+  func checkHasNoAttachedRows(leaving partitions: [TableDescriptor]) throws {
+    guard let lease = try AttachedRows(editor).lease(withRowsWrittenTo: partitions) else { return }
+    reject(
+      lease.table, "rows of table \"\(lease.table.name)\" are attached to lease \(lease.id)",
+      advice:
+        "Wait until the lease has ended, or revoke it. Rows that are attached through the partitioned table can move.",
+      state: .objectInUse)
+  }
+
   /// Checks a partition that is dropped or divided. Whatever it does not have from its parent would be lost.
   func checkHasNothingOfItsOwn(_ partition: TableDescriptor) throws {
     guard let parent = partition.partitionOf.flatMap({ catalog.table($0.parent) }) else { return }

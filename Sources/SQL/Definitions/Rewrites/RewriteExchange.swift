@@ -126,8 +126,8 @@ struct RewriteExchange {
   /// or 55000 if a table has changed since its marking.
   func apply(to locked: [TableDescriptor]) throws {
     try checkAreUnchanged(locked)
-    try checkHasNoAttachedRows(locked)
     let dropped = Set(locked.flatMap { $0.rewrite?.outcome?.dropped ?? [] })
+    try checkHasNoAttachedRows(locked, dropping: dropped)
     // Never iterated.
     let positions = Dictionary(uniqueKeysWithValues: successors.enumerated().map { ($1.oid, $0) })
     var saved = successors
@@ -183,12 +183,22 @@ struct RewriteExchange {
     }
   }
 
-  private func checkHasNoAttachedRows(_ locked: [TableDescriptor]) throws {
+  /// An attachment finds its row by the table that its write has named, and by the key. Both must still lead to the row afterwards.
+  private func checkHasNoAttachedRows(_ locked: [TableDescriptor], dropping dropped: Set<OID>) throws {
     let redefined = locked.filter { $0.partitionOf == nil && $0.rewrite?.rejectsDependents == true }.map { $0.oid }
-    guard !redefined.isEmpty, let lease = try AttachedRows(editor).lease(withRowsIn: redefined) else { return }
+    let losingRows = locked.filter { dropped.contains($0.oid) || Self.passesRowsToSibling($0) }
+    let attached = AttachedRows(editor)
+    guard let lease = try attached.lease(withRowsIn: redefined) ?? attached.lease(withRowsWrittenTo: losingRows)
+    else { return }
     throw SQLError(
       .objectInUse, "rows of table \"\(lease.table.name)\" are attached to lease \(lease.id)",
       hint: "Wait until the lease has ended, or revoke it.")
+  }
+
+  /// Whether a source is only one of its destinations, as the default partition is in an isolation.
+  private static func passesRowsToSibling(_ source: TableDescriptor) -> Bool {
+    guard let destinations = source.rewrite?.target?.destinations, destinations.count > 1 else { return false }
+    return destinations.contains { $0.table.oid == source.oid }
   }
 
   /// Nothing depends on the partition, and its rows are in the successors.
