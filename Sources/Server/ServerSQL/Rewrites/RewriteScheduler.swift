@@ -3,6 +3,7 @@ import FSEncoding
 import FSNode
 import FSPrimitives
 import FSRing
+import FSSQL
 import FSSQLCatalog
 import FSSQLDefinitions
 import FSSQLSession
@@ -123,7 +124,9 @@ final class RewriteScheduler {
     entries[ticket]?.needsAnotherTurn = false
     let owner = TrapOwner.task("rewrite job \(ticket.id) in database \(ticket.database.oid)")
     return sessions.compute(for: owner) { host, engine in
-      RewriteRunner(ticket, from: memory, engine: engine, host: host).run()
+      RewriteRunner(
+        ticket, from: memory, engine: engine, host: host, removeStaleClaims: StaleClaims.remove(forJob:from:in:_:)
+      ).run()
     } then: { [self] result in
       runners.release(for: claimant)
       var hasMore = entries[ticket]?.needsAnotherTurn ?? false

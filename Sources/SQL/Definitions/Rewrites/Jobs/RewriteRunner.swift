@@ -18,6 +18,9 @@ import FSSQLTypes
 /// | A table was dropped                       | The job is abandoned, and ends as cancelled   |
 /// | Any other                                 | The job is abandoned, and ends as failed      |
 package final class RewriteRunner {
+  /// `StaleClaims.remove`, which is in a higher module.
+  package typealias ClaimRemoval = (_ job: OID, _ start: [UInt8]?, SQLTransaction, StatementContext) throws -> [UInt8]?
+
   /// What a turn passes to the next one on the same node. Losing it costs only time.
   package struct Memory: Sendable {
     fileprivate var pace: BackfillPace?
@@ -26,6 +29,8 @@ package final class RewriteRunner {
     /// The last pause after a transient error. Zero after a success.
     fileprivate var retryPause = Nanoseconds.zero
     fileprivate var throttle = RewriteThrottle()
+    /// Where the search for stale claims continues, if the record still has this revision. After a pause it starts again.
+    fileprivate var claimSearch: (revision: UInt64, key: [UInt8])?
     /// Set by the scheduler if the last turn has trapped. The job then fails.
     package var trap: SQLError?
 
@@ -49,6 +54,7 @@ package final class RewriteRunner {
   private let session: SessionState
   private let ticket: RewriteTicket
   private let store: RewriteStore
+  private let removeStaleClaims: ClaimRemoval
   private var outcome: Outcome
   /// The tables whose rows are copied, by OID. Nil until this turn has checked them.
   private var sources: [TableDescriptor]?
@@ -80,11 +86,15 @@ package final class RewriteRunner {
     .adminShutdown,
   ]
 
-  package init(_ ticket: RewriteTicket, from memory: Memory = Memory(), engine: SQLEngine, host: any SessionHost) {
+  package init(
+    _ ticket: RewriteTicket, from memory: Memory = Memory(), engine: SQLEngine, host: any SessionHost,
+    removeStaleClaims: @escaping ClaimRemoval
+  ) {
     session = SessionState(engine: engine, host: host, authority: .system)
     session.nested.host = .withoutClient
     session.identity.database = ticket.database
     self.ticket = ticket
+    self.removeStaleClaims = removeStaleClaims
     store = RewriteStore(ticket.database, session.node)
     outcome = Outcome(memory: memory)
   }
@@ -160,7 +170,9 @@ package final class RewriteRunner {
       guard job.completedSources < sources.count else { return try beginNextPhase(of: job) }
       try sampleClients(of: sources)
       return try job.phase == .copy ? copy(sources[job.completedSources], for: job) : compare(sources, for: job)
-    case .exchange: return try exchangeTables(job)
+    case .exchange:
+      guard try searchClaims(for: job) else { return job }
+      return try exchangeTables(job)
     }
   }
 
@@ -347,6 +359,17 @@ package final class RewriteRunner {
   private static func move(_ job: inout RewriteJob, to position: RewriteCopier.Position?) {
     job.position = position.map { String(utf8: $0.json) }
     if position == nil { job.completedSources += 1 }
+  }
+
+  /// Removes the next stale claims of leases, and returns whether all have been examined. Each attempt to exchange has its own search.
+  private func searchClaims(for job: RewriteJob) throws -> Bool {
+    var start: [UInt8]?
+    if let search = outcome.memory.claimSearch, search.revision == job.revision { start = search.key }
+    let next: [UInt8]? = try holding(job) {
+      try removeStaleClaims(job.id, start, session.transaction, session.statement)
+    }
+    outcome.memory.claimSearch = next.map { (revision: job.revision, key: $0) }
+    return next == nil
   }
 
   private func exchangeTables(_ job: RewriteJob) throws -> RewriteJob {

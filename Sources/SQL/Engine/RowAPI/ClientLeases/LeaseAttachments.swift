@@ -54,7 +54,9 @@ struct LeaseAttachments {
   private let largeValues = LargeValueReader()
 
   /// The work that is counted for each row (`WorkCounter`).
-  private static let rowWork = 512
+  static let rowWork = 512
+  /// The start of the keys of all lists.
+  static let listsPrefix = "list/"
 
   /// Returns nil if no lease has ever been granted.
   init?(of id: ClientLeaseID, _ call: RowCall) throws {
@@ -67,7 +69,7 @@ struct LeaseAttachments {
 
   private var storage: StorageTransaction { call.currentTransaction.storage }
   private var countKey: String { "count/\(id)" }
-  private var listPrefix: String { "list/\(id)/" }
+  private var listPrefix: String { "\(Self.listsPrefix)\(id)/" }
 
   private static func bytes(of number: UInt32) -> [UInt8] { withUnsafeBytes(of: number.littleEndian) { Array($0) } }
 
@@ -113,13 +115,14 @@ struct LeaseAttachments {
       let table = location.table
       let values = try values(of: row, at: location)
       let entry = entry(table: table.descriptor.oid, key: try keyJSON(of: values, table))
-      guard try self.location(of: entry, in: table)?.key == row.key else {
+      guard try entry.location(in: table, routes: call.routes(of:))?.key == row.key else {
         throw Problem(
           .notSupported, "A row with this key cannot be attached to a lease, because JSON cannot express it.")
       }
       var columns = try hashes(of: values, table)
       if table.descriptor.rowSecurity.isEnabled { columns += try digest(of: values, at: table.allPositions, table) }
-      let claim = LeaseClaim(lease: id, isRestored: false, storage: storageHash(at: location), columns: columns)
+      let claim = LeaseClaim(
+        lease: id, isRestored: false, storage: LeaseClaim.storageHash(at: location), columns: columns)
       claims.append((entry.claimKey, claim.value))
       listed.append((listPrefix + entry.name, entry.value))
     }
@@ -147,20 +150,6 @@ struct LeaseAttachments {
   private func keyJSON(of values: [Datum], _ table: RowTable) throws -> [UInt8] {
     let list = try json(of: values, at: table.keyPositions, table)
     return table.keyPositions.count == 1 ? Array(list.dropFirst().dropLast()) : list
-  }
-
-  /// Returns nil if the table's key has changed so that no row can have this one.
-  private func location(of entry: Entry, in table: RowTable) throws -> RowLocation? {
-    guard let values = try? table.key(json: entry.key[...]) else { return nil }
-    // Unlike an invalid key, storage that this node does not know yet must be an error.
-    let partition = table.isPartitioned ? try call.routes(of: table).partition(for: values) : nil
-    let layout = try partition?.layout ?? table.layout()
-    return (try? layout.key(values)).map { RowLocation(table: table, partition: partition, key: $0) }
-  }
-
-  private func storageHash(at location: RowLocation) -> UInt32 {
-    let name = (location.partition?.descriptor ?? location.table.descriptor).storage
-    return UInt32(truncatingIfNeeded: Array(name.utf8).withBytes { stableHash($0) })
   }
 
   /// Returns the values of the latest version of a row, including the large ones. They are paid for until the next call.
@@ -195,10 +184,7 @@ struct LeaseAttachments {
   func entries() throws -> [Entry] {
     var entries: [Entry] = []
     try storage.scan(leases.range(listPrefix), .never) { rows in
-      for (key, value) in rows.map(leases.decode) where value.count > 4 {
-        let table = value.withBytes { $0.littleEndian(0, as: UInt32.self) }
-        entries.append(Entry(table: table, key: Array(value[4...]), name: String(key.dropFirst(listPrefix.count))))
-      }
+      entries += rows.compactMap { Entry(listed: $0, in: leases) }
     }
     return entries
   }
@@ -214,7 +200,7 @@ struct LeaseAttachments {
       let table = try tables[entry.table] ?? RowTable(descriptor, call.statement)
       tables[entry.table] = table
       table.partitionCache = partitions
-      return try location(of: entry, in: table).map { Row(entry: entry, location: $0) }
+      return try entry.location(in: table, routes: call.routes(of:)).map { Row(entry: entry, location: $0) }
     }
   }
 
@@ -231,7 +217,7 @@ struct LeaseAttachments {
     #endif
     guard let stored = state.row, let claim = LeaseClaim.of(claimState), claim.lease == id else { return false }
     if state.visibleVersion == claimState.visibleVersion { return true }
-    guard !claim.hasKeptEtag(inStorage: storageHash(at: row.location)) else { return false }
+    guard !claim.hasKeptEtag(inStorage: LeaseClaim.storageHash(at: row.location)) else { return false }
     return claim.hasValues(
       of: try hashes(of: values(of: KeyedRow(key: row.key, row: stored), at: row.location), row.table))
   }
@@ -274,5 +260,32 @@ struct LeaseAttachments {
     let claims = try storage.inspect(keys.map(leases.key), .latest)
     let own = zip(keys, claims).filter { LeaseClaim.of($0.1)?.lease == id }.map { $0.0 }
     try leases.write((own + entries.map { listPrefix + $0.name }).map { ($0, nil) }, in: storage)
+  }
+}
+
+extension LeaseAttachments.Entry {
+  /// Decodes a row of any lease's list. Returns nil if it is malformed.
+  init?(listed row: KeyedRow, in leases: ServiceTable) {
+    let listed = leases.decode(row)
+    guard listed.value.count > 4, let name = listed.key.split(separator: "/").last else { return nil }
+    let table: OID = listed.value.withBytes { $0.littleEndian(0, as: UInt32.self) }
+    self.init(table: table, key: Array(listed.value[4...]), name: String(name))
+  }
+
+  /// Finds the row in the entry's table. Returns nil if the table's key has changed so that no row can have this one.
+  func location(in table: RowTable, routes: (RowTable) throws -> RowRoutes) throws -> RowLocation? {
+    guard let values = try? table.key(json: key[...]) else { return nil }
+    // Unlike an invalid key, storage that this node does not know yet must be an error.
+    let partition: RowPartition? = table.isPartitioned ? try routes(table).partition(for: values) : nil
+    let layout = try partition?.layout ?? table.layout()
+    return (try? layout.key(values)).map { RowLocation(table: table, partition: partition, key: $0) }
+  }
+}
+
+extension LeaseClaim {
+  /// Returns the `storage` of a claim on the row.
+  static func storageHash(at location: RowLocation) -> UInt32 {
+    let name = (location.partition?.descriptor ?? location.table.descriptor).storage
+    return UInt32(truncatingIfNeeded: Array(name.utf8).withBytes { stableHash($0) })
   }
 }

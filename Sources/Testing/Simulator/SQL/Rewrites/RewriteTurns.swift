@@ -1,3 +1,4 @@
+import FSSQL
 import FSSQLCatalog
 import FSSQLDefinitions
 import FSSQLSession
@@ -17,7 +18,10 @@ final class RewriteTurns {
     var jobs: [RewriteJob] = []
     for ticket in survey.runnable {
       let memory = memories[ticket.id] ?? RewriteRunner.Memory()
-      let outcome = RewriteRunner(ticket, from: memory, engine: connection.engine, host: connection).run()
+      let runner = RewriteRunner(
+        ticket, from: memory, engine: connection.engine, host: connection,
+        removeStaleClaims: StaleClaims.remove(forJob:from:in:_:))
+      let outcome = runner.run()
       memories[ticket.id] = outcome.memory
       if let job = outcome.job { jobs.append(job) }
     }
