@@ -4,6 +4,7 @@ A cell is a *change* that has happened since the snapshot, a *way* to the past, 
 So no cell passes because its statement never worked.
 """
 
+import itertools
 import os
 import time
 import unittest
@@ -166,6 +167,107 @@ class Matrix(unittest.TestCase):
         admin.execute("delete from t")
         way = [f"set filestore.as_of = '@{last_commit() - 1}'", "select 'secret', null_frac from pg_stats where schemaname = 'sampled'"]
         self.assertEqual(tuple(outcome(role, *way) for role in ROLES), ONLY_SUPERUSER)
+
+
+@dataclass(frozen=True)
+class Hiding:
+    """A change after which `READER` must not see the secret at an older snapshot."""
+
+    statement: str
+    before: str = TABLE
+
+
+HIDINGS = {
+    "column": Hiding("alter table t drop word"),
+    "column with a successor": Hiding("alter table t drop word; alter table t add word text"),
+    "attribute": Hiding("alter type pair drop attribute b", CHANGES["dropped attribute"].before),
+    "table": Hiding("drop table t"),
+    "row security": Hiding("alter table t enable row level security"),
+    "owner": Hiding("alter table t owner to admin"),
+    "schema": Hiding("create schema {schema}_private; alter table t set schema {schema}_private"),
+}
+LAYOUT_CHANGES = {
+    "unchanged": "select", "undistributed": "call fs_undistribute('{t}')", "split": "call fs_split_group('t', 0)", "isolated": "call fs_isolate('t', '1')"}
+
+
+class GeneratedPartition(unittest.TestCase):
+    """The name of a generated partition shows no more than that of its table, also after a job has replaced the partition."""
+
+    def begin(self, schema):
+        session = self.enterContext(postgres.connect(cluster, user=READER, password=cluster.make_token(READER)))
+        session.execute(f"set search_path = {schema}")
+        session.execute("begin isolation level repeatable read; select from pg_class limit 1")
+        return session
+
+    def in_transaction(self, session, query):
+        session.execute("savepoint attempt")
+        try:
+            return SHOWN if "secret" in str(session.execute(query).fetchall()) else ABSENT
+        except psycopg.Error as error:
+            return DENIED if error.sqlstate == "40001" else error.sqlstate
+        finally:
+            session.execute("rollback to attempt")
+
+    def by_row_api(self, schema, snapshot, table):
+        headers = {"authorization": f"Bearer {cluster.make_token(READER)}", "fs-schema": schema, "fs-read": f"snapshot={snapshot}"}
+        try:
+            return SHOWN if "secret" in str(client.using(headers).call("GET", f"/v1/tables/{table}/rows").json) else ABSENT
+        except Problem as problem:
+            return DENIED if problem.code == "forbidden" else problem.code
+
+    def outcomes(self, schema, snapshot, session, query):
+        past = [f"set search_path = {schema}", f"set filestore.as_of = '@{snapshot}'"]
+        return {"setting": outcome(READER, *past, query), "transaction": self.in_transaction(session, query)}
+
+    def distributed(self, schema, definitions, column="id"):
+        """Returns a snapshot at which `t` has the one partition `t_0_of_1`, and a transaction of `READER` with the same catalog."""
+        create(schema, definitions)
+        admin.execute(f"call fs_distribute('{{t}}', '{column}', 1)")
+        admin.execute("update t set id = id")
+        return last_commit(), self.begin(schema)
+
+    def hide(self, schema, statement):
+        """Also changes a privilege. Until then, an open transaction may go on reading what it could read before."""
+        admin.execute(f"{statement}; revoke usage on schema {schema} from outsider; grant usage on schema {schema} to outsider with grant option")
+
+    def check(self, layout, name):
+        schema, hiding = f"{layout}_{name.replace(' ', '_')}", HIDINGS[name]
+        snapshot, session = self.distributed(schema, hiding.before)
+        self.addCleanup(admin.execute, f"drop schema if exists {schema}, {schema}_private cascade")
+
+        def outcomes():
+            return {**self.outcomes(schema, snapshot, session, "select p::text from t_0_of_1 p"), "row API": self.by_row_api(schema, snapshot, "t_0_of_1")}
+
+        admin.execute(LAYOUT_CHANGES[layout])
+        before = outcomes()
+        self.assertEqual(before, dict.fromkeys(before, SHOWN), "before the change")
+        self.hide(schema, hiding.statement.format(schema=schema))
+        self.assertEqual(outcomes(), dict.fromkeys(before, DENIED))
+
+    def test_a_dropped_column_is_hidden_in_a_partition_that_is_gone(self):
+        self.check("undistributed", "column")
+
+    @marks.full
+    def test_each_change_after_each_job(self):
+        for layout, name in itertools.product(LAYOUT_CHANGES, HIDINGS):
+            with self.subTest(layout=layout, change=name):
+                self.check(layout, name)
+            self.doCleanups()
+
+    @marks.full
+    def test_the_partition_of_a_row_does_not_reveal_a_dropped_distribution_column(self):
+        self.distributed("tenants", "create table t (id int, word text); insert into t values (1, 'secret'), (2, 'other')", "word")
+        admin.execute("call fs_isolate('t', 'secret')")
+        admin.execute("update t set id = id")
+        snapshot, session = last_commit(), self.begin("tenants")
+        queries = ["select id, tableoid::regclass::text from t", "select 'secret' from t_word_secret where id = 1"]
+        admin.execute("call fs_undistribute('{t}')")
+        for change, expected in ("select", SHOWN), ("alter table t drop word", DENIED):
+            self.hide("tenants", change)
+            for query in queries:
+                with self.subTest(change=change, query=query):
+                    self.assertEqual(self.outcomes("tenants", snapshot, session, query), {"setting": expected, "transaction": expected})
+        self.assertEqual(self.outcomes("tenants", snapshot, session, "select id from t"), {"setting": ABSENT, "transaction": ABSENT})
 
 
 class Role(unittest.TestCase):
