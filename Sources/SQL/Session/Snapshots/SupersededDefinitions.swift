@@ -68,6 +68,8 @@ package final class SupersededDefinitions {
   }
 
   /// Returns the ids of the columns of a table that have been dropped since the snapshot, and that the role must not see.
+  ///
+  /// The table must have passed `check`, which rejects a generated partition if its table has lost any column.
   package func hiddenColumns(of table: TableDescriptor) -> Set<UInt16> {
     guard let (old, new) = versions(of: table.oid, for: principal), let new else { return [] }
     return Self.droppedColumns(of: old, in: new)
@@ -86,7 +88,13 @@ package final class SupersededDefinitions {
     guard let new = found, new.owner == old.owner, new.identity.schema == old.identity.schema else { return true }
     if case .view = old { return latest.row(of: oid) != transaction.stored.row(of: oid) }
     if requirement.privileges.contains(.select), hasLostTableBelow(old, new) || hasLostAttribute(old) { return true }
-    return requirement.columns?.selected.isDisjoint(with: Self.droppedColumns(of: old, in: new)) == false
+    let dropped = Self.droppedColumns(of: old, in: new)
+    // A read that needs the privilege on the whole table uses all columns: it names a generated partition, or a system column, whose
+    // id is 0. Even the partition of a row reveals the value of a column.
+    guard let selected = requirement.columns?.selected, !selected.contains(0) else {
+      return requirement.privileges.contains(.select) && !dropped.isEmpty
+    }
+    return !selected.isDisjoint(with: dropped)
   }
 
   /// Whether the old version has the rows of a partition or a child that is now outside it. Dropping one only deletes rows,
