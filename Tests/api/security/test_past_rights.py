@@ -68,6 +68,21 @@ CHANGES = {
         "alter domain d drop constraint c", NOBODY, before=f"{TABLE}; create domain d as text constraint c check (value <> '')", query="select word::d from t"),
 }
 
+# What the condition of a policy can depend on, besides its row: definitions, the condition, and the statement that makes it false.
+MEMBERS = "create table members (name text primary key); insert into members values ('reader'), ('outsider')"
+IS_MEMBER = "exists (select from members where name = session_user)"
+POLICY_INPUTS = {
+    "table": (MEMBERS, IS_MEMBER, "delete from members"),
+    "view": (f"{MEMBERS}; create view v as table members", "exists (table v)", "create or replace view v as select name from members where false"),
+    "function": (
+        "create function ok() returns bool stable language sql as 'select true'", "ok()",
+        "create or replace function ok() returns bool stable language sql as 'select false'"),
+    "definer": (
+        f"{MEMBERS}; create function ok() returns bool stable security definer set search_path from current language sql as $$ select {IS_MEMBER} $$",
+        "ok()", "delete from members"),
+    "label": ("create type state as enum ('open')", "enum_first(null::state)::text = 'open'", "alter type state rename value 'open' to 'closed'"),
+}
+
 
 def setUpModule():
     global cluster, admin, client
@@ -330,6 +345,29 @@ class RowAPI(unittest.TestCase):
         self.assertEqual(read("outsider", "divided"), "forbidden")
         snapshot = int(client.on("typed").put(1, 3).headers["etag"].strip('"')) - 1
         self.assertEqual(read("outsider", "typed"), 2)
+
+    def test_a_snapshot_beyond_ten_seconds_is_refused_under_row_security(self):
+        """The table of each cell stays unchanged. Only something on which its policy depends changes."""
+        def read(name, role, at=None):
+            headers = {"authorization": f"Bearer {cluster.make_token(role)}", "fs-schema": f"input_{name}"}
+            try:
+                rows = client.using(headers | ({"fs-read": f"snapshot={at}"} if at else {})).call("GET", "/v1/tables/t/rows").json["rows"]
+            except Problem as problem:
+                return problem.code
+            return SHOWN if rows else ABSENT
+
+        cells = [(name, role) for name in POLICY_INPUTS for role in ("outsider", READER)]
+        for name, (definitions, condition, _) in POLICY_INPUTS.items():
+            create(f"input_{name}", f"{TABLE}; {definitions}; alter table t enable row level security; create policy p on t using ({condition})")
+        self.assertEqual({cell: read(*cell) for cell in cells}, dict.fromkeys(cells, SHOWN))
+        snapshot = create("input_none", TABLE)
+        admin.execute("delete from t")
+        for name, (_, _, revocation) in POLICY_INPUTS.items():
+            admin.execute(f"set search_path = input_{name}; {revocation}")
+        cluster.wait(lambda: read("none", "outsider", snapshot) == "forbidden", "the snapshot is older than 10 s", pause=0.5)
+        self.assertEqual({cell: read(*cell) for cell in cells}, dict.fromkeys(cells, ABSENT))
+        self.assertEqual({cell: read(*cell, snapshot) for cell in cells}, dict.fromkeys(cells, "forbidden"))
+        self.assertEqual({read(name, SUPERUSER, snapshot) for name in POLICY_INPUTS}, {SHOWN})
 
 
 @marks.full

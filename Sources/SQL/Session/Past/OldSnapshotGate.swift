@@ -20,15 +20,27 @@ package struct OldSnapshotGate {
     self.transaction = transaction
   }
 
-  /// Throws 42501 unless the role is a member of `fs_history` or has pinned the snapshot, or unless all that the tables had at the
-  /// snapshot was still there 10 s ago. The snapshot must have been issued.
+  /// Throws 42501 for a snapshot that is older than 10 s and that the role has not pinned, unless the role is a member of `fs_history`,
+  /// or all that the tables had at the snapshot was still there 10 s ago. Neither exception applies under row-level security.
+  ///
+  /// The snapshot must have been issued.
   package func check(_ snapshot: Timestamp, of tables: [TableDescriptor]) throws {
     let user = access.principal(in: try access.policy())
-    guard !user.has(.history), try node.isFinalized(at: .fourth) else { return }
+    let restricted: TableDescriptor? = tables.first { table in
+      user.policies(of: transaction.stored.logicalTable(of: table), in: transaction.database.oid) != nil
+    }
+    guard restricted != nil || !user.has(.history), try node.isFinalized(at: .fourth) else { return }
     let limit = node.clockTime - Self.recentPast
     guard let next = try TimeMarks(after: snapshot, through: snapshot, node).marks.first, next.time <= limit,
       try node.readRetention().owner(ofPin: snapshot) != user.name
     else { return }
+    // The policies would be evaluated with the tables and the code of that time, which can admit a role that has lost its access since.
+    if let restricted {
+      throw SQLError(
+        .insufficientPrivilege,
+        "cannot read table \"\(restricted.name)\" under row-level security at a snapshot that is older than 10 s",
+        hint: "Use a new snapshot.")
+    }
     // A quiet shard reports the timestamp of its last command as the snapshot of a response, however old that is.
     if try hasNothingHidden(at: snapshot, in: tables, before: limit) { return }
     try access.require(.history, to: "read at a snapshot that is older than 10 s")
