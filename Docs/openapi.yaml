@@ -182,6 +182,8 @@ components:
         auto_split: {type: boolean, default: true, description: Split and merge the shards automatically by size and load.}
         colocation: *Name
         expiry_column: {type: string, description: A timestamp column. Each row is deleted soon after its time in that column.}
+        expiry_interval: {type: string, description: A time such as 30 days. Each row is then deleted that long after its time in expiry_column.}
+        expiry_paused: {type: boolean, default: false, description: Whether the deletion of expired rows is paused.}
         sql: {type: boolean, enum: [true], writeOnly: true, description: "Chooses the key-value format, which allows large rows and all types of SQL."}
         storage: {type: string, readOnly: true, description: "The format: sql for key-value, and otherwise typed or absent."}
         indexes: {type: array, readOnly: true, description: The secondary indexes., items: {type: object}}

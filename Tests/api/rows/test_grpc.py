@@ -201,6 +201,12 @@ class Rows(Case):
         table.expiry_column = "timestamp"
         self.assertEqual(self.tables.Create(table).expiry_column, "timestamp")
         self.tables.Drop(fs.TableName(name="expiring"))
+        table.expiry_interval, table.expiry_paused = "720 hours", True
+        described_by_node = self.tables.Create(table)
+        self.tables.Drop(fs.TableName(name="expiring"))
+        copy = self.tables.Create(described_by_node)
+        self.assertEqual((copy.expiry_column, copy.expiry_interval, copy.expiry_paused), ("timestamp", "30 days", True))
+        self.tables.Drop(fs.TableName(name="expiring"))
 
     def test_batches_and_lookups_span_tables(self):
         other = described("other", int64="int64")

@@ -156,6 +156,19 @@ class Definitions(Case):
         self.await_poll()
         self.assertEqual(rows("changed"), [1, 2, 3])
 
+    def test_a_table_that_is_created_from_a_description_has_the_same_expiry(self):
+        self.sql.execute(f"create table original {COLUMNS} with (expiry_column = ends, expiry_interval = '30 days', expiry_paused)")
+        self.addCleanup(self.sql.execute, "drop table if exists original, recreated")
+        description = self.client.call("GET", "/v1/tables/original").json
+        expiry = {name: value for name, value in description.items() if name.startswith("expiry_")}
+        body = {"name": "recreated", "columns": [{"name": "k", "type": "int64"}, {"name": "ends", "type": "timestamp"}], "primary_key": ["k"]}
+        for wrong in ({"expiry_interval": "1 day"}, {**expiry, "expiry_interval": 30}, {**expiry, "expiry_paused": "no"}):
+            self.fails("invalid-argument", self.client.call, "POST", "/v1/tables", body | wrong)
+        self.client.call("POST", "/v1/tables", body | expiry)
+        self.assertEqual(self.sql.execute("select reloptions from pg_class where relname in ('original', 'recreated')").fetchall(),
+                         [(["expiry_column=ends", "expiry_interval=30 days", "expiry_paused=true"],)] * 2)
+        self.assertRegex(self.fscluster("tables", "describe", "recreated"), r"expiry interval +30 days\s+expiry paused +yes")
+
 
 class Guards(Case):
     """What protects the rows from a mistake."""

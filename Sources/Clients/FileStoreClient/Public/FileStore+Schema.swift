@@ -22,10 +22,15 @@ extension FileStore {
     public var colocation: String?
     /// The name of a `timestamp` column. The cluster deletes a row soon after its time in that column, unless that is null.
     public var expiryColumn: String?
+    /// A time such as `30 days`. The cluster then deletes a row that long after its time in ``expiryColumn``.
+    public var expiryInterval: String?
+    /// Whether the deletion of expired rows is paused.
+    public var isExpiryPaused: Bool
 
     public init(
       _ name: String, columns: [Column], primaryKey: [String], replicas: Int = 3, autoSplit: Bool = true,
-      hashShards: Int? = nil, colocation: String? = nil, expiryColumn: String? = nil
+      hashShards: Int? = nil, colocation: String? = nil, expiryColumn: String? = nil,
+      expiryInterval: String? = nil, isExpiryPaused: Bool = false
     ) {
       self.name = name
       self.columns = columns
@@ -35,6 +40,8 @@ extension FileStore {
       self.hashShards = hashShards
       self.colocation = colocation
       self.expiryColumn = expiryColumn
+      self.expiryInterval = expiryInterval
+      self.isExpiryPaused = isExpiryPaused
     }
   }
 
@@ -108,8 +115,10 @@ extension FileStore.Schema {
     }
     replicas = count
     autoSplit = json["auto_split"] != .bool(false)
+    isExpiryPaused = json["expiry_paused"] == .bool(true)
     if case .string(let group) = json["colocation"] { colocation = group }
     if case .string(let column) = json["expiry_column"] { expiryColumn = column }
+    if case .string(let interval) = json["expiry_interval"] { expiryInterval = interval }
     if json["partition"] == .string("hash"), case .number(let digits) = json["shards"] {
       hashShards = Int(String(decoding: digits, as: UTF8.self))
     }
@@ -137,6 +146,8 @@ extension FileStore.Schema {
     if !autoSplit { members.append(.init(name: "auto_split", value: .bool(false))) }
     if let colocation { members.append(.init(name: "colocation", value: .string(colocation))) }
     if let expiryColumn { members.append(.init(name: "expiry_column", value: .string(expiryColumn))) }
+    if let expiryInterval { members.append(.init(name: "expiry_interval", value: .string(expiryInterval))) }
+    if isExpiryPaused { members.append(.init(name: "expiry_paused", value: .bool(true))) }
     return .object(members)
   }
 }

@@ -79,6 +79,11 @@ struct DefinitionStatements {
     return members?.take(member) != nil
   }
 
+  /// Returns whether a description has a member that concerns the expiry of rows.
+  static func hasExpiry(_ json: JSONValue) -> Bool {
+    ["expiry_column", "expiry_interval", "expiry_paused"].contains { has($0, in: json) }
+  }
+
   mutating func create(_ json: JSONValue) throws -> String {
     var members = try Members(json)
     guard try members.flag("sql") != false else {
@@ -97,6 +102,10 @@ struct DefinitionStatements {
     try sharding.validate()
     var parameters = sharding.isDefault ? [] : [options]
     if let column = members.take("expiry_column") { parameters.append(try expiryParameter(column)) }
+    if let interval = try members.text("expiry_interval") {
+      parameters.append("expiry_interval = " + Quoting.literal(interval))
+    }
+    if try members.flag("expiry_paused") == true { parameters.append("expiry_paused = true") }
     try members.finish()
     return "CREATE TABLE \(qualifiedName) (\(columns.joined(separator: ", ")), PRIMARY KEY \(key))"
       + (parameters.isEmpty ? "" : " WITH (\(parameters.joined(separator: ", ")))")

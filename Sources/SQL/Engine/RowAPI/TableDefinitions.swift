@@ -49,7 +49,7 @@ struct TableDefinitions {
     if body.count > Self.laneBodyBytesMax { session.leaveLane() }
     let json = try JSONValue.parse(body).withBoundedMarks
     // Such a table is created with an index.
-    guard !DefinitionStatements.has("sql", in: json), !DefinitionStatements.has("expiry_column", in: json) else {
+    guard !DefinitionStatements.has("sql", in: json), !DefinitionStatements.hasExpiry(json) else {
       return nil
     }
     return try TableDescription.parse(body).name
@@ -198,6 +198,10 @@ struct TableDefinitions {
       }
     }
     let sharding = table.sharding
+    // A table that is created from the description must not delete its rows earlier than this one.
+    let expiry = table.expiryColumn == nil ? ExpiryOptions() : table.expiryOptions
+    let interval: JSONValue? = expiry.intervalText.map { JSONValue.string($0) }
+    let pause: JSONValue? = expiry.isPaused ? JSONValue.bool(true) : nil
     return object([
       "name": .string(table.name), "columns": .array(columns),
       "primary_key": .array(key.map { .string(table.column($0).name) }),
@@ -207,6 +211,7 @@ struct TableDefinitions {
       "auto_split": sharding.autoSplits ? nil : .bool(false),
       "colocation": sharding.colocation.map(JSONValue.string),
       "expiry_column": table.expiryColumn.map { .string(table.column($0).name) },
+      "expiry_interval": interval, "expiry_paused": pause,
       "indexes": indexes.isEmpty ? nil : .array(indexes), "storage": .string(typed == nil ? "sql" : "typed"),
     ]).bytes
   }

@@ -81,7 +81,7 @@ enum CallMethod: String, CaseIterable {
     case .put, .update: 5
     case .watch: 6
     case .scan, .watchKeys: 8
-    case .createTable: 9
+    case .createTable: 11
     }
   }
 

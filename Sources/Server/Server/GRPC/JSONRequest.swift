@@ -176,6 +176,8 @@ struct JSONRequest {
     if message.has(7), try !message.bool(7) { json.add("auto_split", json: Array("false".utf8)) }
     if case let group = try message.string(8), !group.isEmpty { json.add("colocation", group) }
     if case let column = try message.string(9), !column.isEmpty { json.add("expiry_column", column) }
+    if case let interval = try message.string(10), !interval.isEmpty { json.add("expiry_interval", interval) }
+    if try message.bool(11) { json.add("expiry_paused", json: Array("true".utf8)) }
     return json.finish()
   }
 

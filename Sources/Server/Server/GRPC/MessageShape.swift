@@ -38,7 +38,7 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
   static let table: Self = [
     "name": .string, "columns": .message(["name": .string, "type": .columnType, "nullable": .bool, "default": .value]),
     "primary_key": .string, "partition": .string, "shards": .unsigned, "replicas": .unsigned, "auto_split": .bool,
-    "colocation": .string, "expiry_column": .string,
+    "colocation": .string, "expiry_column": .string, "expiry_interval": .string, "expiry_paused": .bool,
   ]
   static let tableList: Self = ["tables": .message(table)]
 

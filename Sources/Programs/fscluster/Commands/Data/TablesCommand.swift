@@ -74,6 +74,8 @@ struct TablesCommand: ParsableCommand {
         ["auto split", text(description["auto_split"]) == "false" ? "no" : "yes"],
       ]
       if let column = description["expiry_column"] { options.append(["expiry column", text(column)]) }
+      if let interval = description["expiry_interval"] { options.append(["expiry interval", text(interval)]) }
+      if text(description["expiry_paused"]) == "true" { options.append(["expiry paused", "yes"]) }
       return Pretty.table(columns) + [""] + Pretty.table(options)
     }
   }
