@@ -1,9 +1,11 @@
 """Tests what change feeds, bookmarks and watches show of online rewrites."""
 
 import json
+import random
 
 import marks
 import postgres
+import seeds
 import test_partitioned_feeds
 import test_standby
 from client import retrying
@@ -145,6 +147,99 @@ class RewrittenFeeds(test_partitioned_feeds.FeedCase):
             self.assertEqual(self.read(f"bookmark={self.name}")[0], [])
             lines = [line for line in self.of_table(self.read(f"after={start}")[0]) if line.get("schema") != "alter"]
             self.assertEqual([(line.get("schema"), line["description"].get("restored")) for line in lines], [("drop", None), ("create", True)])
+
+
+class LateReaders(test_partitioned_feeds.FeedCase):
+    """Reads the insertions from before some jobs and changes of columns. No row is updated, so each must appear as the table has it now."""
+
+    # The second partition has other ids for its columns, and another order.
+    TABLES = {
+        "plain": "create table @ (k int primary key, pair @_pair, v varchar(9), secret text)",
+        "partitioned": """
+            create table @ (k int primary key, pair @_pair, v varchar(9), secret text) partition by hash (k);
+            create table @_0 partition of @ for values with (modulus 2, remainder 0);
+            create table @_1 (gone int, secret text, v varchar(9), pair @_pair, k int not null); alter table @_1 drop gone;
+            alter table @ attach partition @_1 for values with (modulus 2, remainder 1)""",
+    }
+    # A program makes each at most once.
+    CHANGES = (
+        "alter table @ drop secret; alter table @ add secret text",
+        "alter table @ add seven int not null default 7",
+        "alter table @ alter v type text",
+        "alter type @_pair drop attribute hidden",
+        "alter table @ add one text default 'one', add other text default 'other'",
+        "alter table @ rename pair to renamed",
+    )
+
+    def begin(self, kind):
+        self.sql(f"""create type @_pair as (shown int, hidden text); {self.TABLES[kind]};
+                     create role @_reader login in role fs_changes; alter table @ enable row level security; create policy shown on @ using (true)""")
+        self.bookmark()
+        self.bookmark(of_all_tables=True)
+        self.start = self.read(f"bookmark={self.name}")[1]
+        self.row_count = 0
+
+    def insert(self):
+        """Inserts several rows, so that most partitions get some."""
+        self.sql(f"""insert into @ select (jsonb_populate_record(null::@, jsonb_build_object(
+                         'k', k, 'pair', pair, 'renamed', pair, 'v', 'v', 'secret', 'secret', 'seven', 8, 'one', '1', 'other', '2'))).*
+                     from generate_series({self.row_count + 1}, {self.row_count + 8}) k, jsonb_build_object('shown', k, 'hidden', 'secret') pair""")
+        self.row_count += 8
+
+    def check(self, kind):
+        def inserted(*arguments):
+            lines = self.read(*arguments)[0]
+            return sorted((line["after"] for line in lines if "op" in line and line["table"] == self.name), key=lambda row: row["k"])
+
+        self.sql("grant select on @ to @_reader")
+        rows = [row for row, in self.sql("select to_jsonb(r) from @ r order by k")]
+        self.assertEqual(inserted(f"bookmark={self.name}"), rows)
+        self.assertEqual(inserted(query(self.name, after=self.start), "/v1/watch", self.as_role(f"{self.name}_reader")), rows)
+        # Such a feed shows a partition that was made by hand as a table of its own.
+        if kind == "plain":
+            self.assertEqual(inserted(f"bookmark={self.name}_all"), rows)
+
+    def test_former_partitions_get_present_columns(self):
+        self.begin("partitioned")
+        self.insert()
+        self.sql("call fs_rewrite('@')")
+        for change in self.CHANGES:
+            self.sql(change)
+        # It stores the defaults in the rows, and removes them from the table's columns.
+        self.sql("call fs_undistribute('{@}')")
+        self.check("partitioned")
+
+    def test_a_dropped_table_has_its_last_columns(self):
+        self.begin("partitioned")
+        self.insert()
+        self.sql("call fs_rewrite('@')")
+        self.sql(self.CHANGES[0])
+        self.insert()
+        rows = [row for row, in self.sql("select to_jsonb(r) from @ r")]
+        self.sql("drop table @")
+        self.assertCountEqual([line["after"] for line in self.read(f"bookmark={self.name}")[0] if "op" in line], rows)
+
+    def run_program(self, chooser, steps):
+        kind = chooser.choice(sorted(self.TABLES))
+        self.begin(kind)
+        changes = chooser.sample(self.CHANGES, len(self.CHANGES))
+        for number in range(4):
+            self.insert()
+            is_partitioned, = self.sql("select relkind = 'p' from pg_class where oid = '@'::regclass").fetchone()
+            jobs = [f"fs_isolate('@', '{number}'", JOBS[3], "fs_split_group('@', 0"] if is_partitioned else [JOBS[0]] * 2
+            script = [f"call {chooser.choice([*jobs, JOBS[4]])})"] + [changes.pop() for _ in range(chooser.randrange(3)) if changes]
+            steps += script
+            for statement in script:
+                self.sql(statement)
+        self.check(kind)
+
+    @marks.full
+    def test_random_jobs_and_changes_of_columns(self):
+        for seed in seeds.seeds(0, 8):
+            self.name, steps = f"late_{seed}", []
+            with self.subTest(seed=seed, steps=steps):
+                self.run_program(random.Random(seed), steps)
+            self.doCleanups()
 
 
 @marks.full

@@ -259,12 +259,14 @@ package struct RetiredTable: Codable {
   package var claimedAt: UInt64?
   /// Identifies storage whose name can be reused (`InitialPlacement.lineage`). The record's key then has the table's OID.
   package var lineage: UInt64?
-  /// True if an online rewrite has given the table other storage with the same rows. This and the next two need cluster version 4.
+  /// True if an online rewrite has given the table other storage with the same rows. This and the next three need cluster version 4.
   package var isContinued: Bool?
   /// For a generated partition: its distributed table.
   package var logicalTable: OID?
   /// For a dropped partitioned table: the ids of the stored tables that had its rows. Named storage has the id 0.
   package var leaves: [OID]?
+  /// For a partition: its columns in each of the tables above it.
+  package var ancestors: [AncestorColumns]?
 
   package init(
     table: TableDescriptor, schemaName: String, isReplaced: Bool? = nil,

@@ -52,6 +52,12 @@ extension StoredCatalog {
     return found
   }
 
+  /// Returns `AncestorColumns.ids` for a table of this catalog, or nil if that is not below the ancestor.
+  package func columnIDs(of partition: TableDescriptor, inAncestor oid: OID) -> [UInt16]? {
+    guard let ancestor = ancestors(of: partition).first(where: { $0.oid == oid }) else { return nil }
+    return AncestorColumns(of: partition, in: ancestor)?.ids
+  }
+
   /// Returns the index of a table that is the given index, or a partition of it on any level.
   package func index(of table: TableDescriptor, inheriting oid: OID) -> IndexDescriptor? {
     var found: IndexDescriptor?

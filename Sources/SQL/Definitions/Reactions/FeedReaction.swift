@@ -71,9 +71,9 @@ struct FeedReaction: CatalogReaction {
       let exists = catalog.table(table.oid) != nil
       if exists, movements.keepsRows(of: table.oid) { retired.isContinued = true }
       if !exists, table.isPartitioned { retired.leaves = movements.leaves(ofDropped: table.oid) }
-      if table.isGeneratedPartition {
-        retired.logicalTable = movements.formerAncestors(of: table).first { !$0.isGeneratedPartition }?.oid
-      }
+      let ancestors = movements.formerAncestors(of: table)
+      if table.isGeneratedPartition { retired.logicalTable = ancestors.first { !$0.isGeneratedPartition }?.oid }
+      if !ancestors.isEmpty { retired.ancestors = ancestors.compactMap { AncestorColumns(of: table, in: $0) } }
     }
     guard table.hasNamedStorage else {
       if let id = StorageName.parse(table.storage)?.id { try editor.write(.retired(id), retired.json) }

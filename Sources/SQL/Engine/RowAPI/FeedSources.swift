@@ -36,8 +36,19 @@ struct FeedSource {
   var isContinued = false
   /// For a generated partition: its distributed table.
   var logicalTable: OID?
+  /// See `RetiredTable.ancestors`. Nil if `catalog` has the table with this storage.
+  var formerAncestors: [AncestorColumns]?
 
   var scope: TableScope { TableScope(database, schema: schemaName) }
+
+  /// Returns the id that each column has in this table or in one above it. Returns nil for any other table.
+  func columnIDs(in oid: OID) -> [UInt16]? {
+    let own = table.descriptor
+    // A generated partition has the ids of its distributed table.
+    if own.oid == oid || logicalTable == oid { return own.columns.map { $0.id } }
+    guard let formerAncestors else { return catalog.columnIDs(of: own, inAncestor: oid) }
+    return formerAncestors.first { $0.table == oid }?.ids
+  }
 }
 
 /// Finds the databases and the tables to which stored tables belong, including dropped ones.
@@ -80,6 +91,8 @@ final class FeedSources {
   private var existing: [DatabaseDescriptor]?
   /// By the name of the database's catalog and the table's OID. Never iterated.
   private var latestSources: [String: [OID: FeedSource]] = [:]
+  /// The results of `columnsWithMissingValues`, with the same keys. Never iterated.
+  private var formerColumns: [String: [OID: [ColumnDescriptor]]] = [:]
   /// False for the later pages of one table's feed, whose cursor is known not to precede a copy. `FeedSource.start` is then not read for one.
   private let findsStartsOfCopies: Bool
 
@@ -169,6 +182,27 @@ final class FeedSources {
       }
     }
     return last
+  }
+
+  /// Returns the columns that had a `missingValue` when an online rewrite replaced a table's storage. The rewrite has stored those values in
+  /// the copied rows, and removed them from the descriptor. It reads all records.
+  func columnsWithMissingValues(formerlyOf source: FeedSource) throws -> [ColumnDescriptor] {
+    let table = source.table.descriptor
+    guard table.lastCopy != nil else { return [] }
+    if let known = formerColumns[source.database.catalogName]?[table.oid] { return known }
+    call.node.leaveLane()
+    let columns: [ColumnDescriptor] = try reading(source.database) { transaction in
+      var found: [ColumnDescriptor] = []
+      try transaction.storage.scan(transaction.catalogTable().retired, .never) { rows in
+        for row in rows {
+          let record = try RetiredTable(json: Array(KeyValueTable.value(in: row.row)))
+          if record.table.oid == table.oid { found += record.resolvedTable.columns.filter { $0.missingValue != nil } }
+        }
+      }
+      return found
+    }
+    formerColumns[source.database.catalogName, default: [:]][table.oid] = columns
+    return columns
   }
 
   /// Returns the timestamp at which a table had got its retired storage, if that is known.
@@ -272,7 +306,8 @@ final class FeedSources {
       end: hasLogicalTable || retired.isReplaced ?? (current != nil)
         ? .replaced(at: retiredAt) : .dropped(at: retiredAt),
       start: table.copiedStorage == nil ? restoredAt : try start(of: retired, transaction), catalog: transaction.stored,
-      isContinued: retired.isContinued == true, logicalTable: retired.logicalTable)
+      isContinued: retired.isContinued == true, logicalTable: retired.logicalTable,
+      formerAncestors: retired.ancestors ?? [])
   }
 }
 

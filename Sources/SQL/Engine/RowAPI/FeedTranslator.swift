@@ -176,21 +176,34 @@ final class FeedTranslator {
     }
   }
 
-  /// Returns nil if the stored table has no `FeedSource`. `followed` is the table of the feed's cursor.
+  /// Returns nil if the stored table has no `FeedSource`. `followed` is the table of the feed's cursor. Throws `cursor-too-old` if
+  /// the stored columns cannot be identified.
   private func decoder(of stored: Table, in followed: Table?) throws -> StoredRows? {
     let shown = try sources.shown(followed ?? stored)
     // The partitions of one table need no transaction each.
     if let shown, followed != nil, StorageName.isStored(stored.name),
       let holder = shown.catalog.table(storedIn: stored.name),
-      let rows = StoredRows(of: holder, in: stored, shownAs: shown)
+      let ids = shown.catalog.columnIDs(of: holder, inAncestor: shown.table.descriptor.oid)
     {
-      return rows
+      let mapping = try ColumnMapping(of: holder, ids: ids, to: shown, sources, call.statement)
+      return StoredRows(mapping, in: stored, shownAs: shown, from: nil, to: shown.end?.timestamp)
     }
     guard let shown, let own = try sources.source(stored) else {
       guard followed?.id ?? stored.id == stored.id else { throw Problem.droppedChangesAreGone }
       return nil
     }
-    return StoredRows(of: own, in: stored, shownAs: shown)
+    return StoredRows(
+      try mapping(from: own, to: shown), in: stored, shownAs: shown, from: own.start, to: own.end?.timestamp)
+  }
+
+  private func mapping(from own: FeedSource, to shown: FeedSource) throws -> ColumnMapping {
+    let holder = own.table.descriptor
+    let table = shown.table.descriptor
+    if holder.oid == table.oid, holder.storage === table.storage { return ColumnMapping(of: shown) }
+    guard let ids = own.columnIDs(in: table.oid) else {
+      throw Problem.cursorTooOld(because: "the partitions of table \(table.name) have changed")
+    }
+    return try ColumnMapping(of: holder, ids: ids, to: shown, sources, call.statement)
   }
 
   /// Returns the cursor with which the next call gets the remaining events of a page.
@@ -323,7 +336,7 @@ final class FeedTranslator {
         try values.enumerated().map { (table.descriptor.columns[$0].name, try table.value($1, at: $0)) }
       }
     }
-    let key = decoder.keyPositions.compactMap { (rows[1] ?? rows[0])?[$0].value }
+    let key = table.keyPositions.compactMap { (rows[1] ?? rows[0])?[$0].value }
     var translated = SQLChange(
       table: decoder.source.table.descriptor.name, scope: decoder.source.scope,
       .row(key: key, before: rows[0], after: rows[1], isSnapshot: snapshot != nil), at: mark)

@@ -11,74 +11,24 @@ import FSTables
 final class StoredRows {
   /// Has the name, the scope and the policies.
   let source: FeedSource
-  /// Has the columns of the decoded rows. It is that of `source`, unless its columns cannot be found in retired storage.
-  let table: RowTable
+  private let mapping: ColumnMapping
   private let layout: TableLayout
-  /// The position in a stored row of each column of `table`. Nil if they are in the same order.
-  private let positions: [Int]?
   /// The changes from `start` on and before `end` are those of the table.
   private let start: Timestamp?
   private let end: Timestamp?
   private var watchedLayout: TableLayout?
 
-  /// For storage that is in use in the catalog of `source`. Returns nil if its table has other columns, because it has been detached.
-  init?(of holder: TableDescriptor, in stored: Table, shownAs source: FeedSource) {
-    let shown = source.table.descriptor
-    let isOwn = holder.oid == shown.oid
-    if isOwn || holder.hasSameColumns(as: shown) {
-      positions = nil
-    } else {
-      guard holder.columns.count == shown.columns.count, let found = try? holder.positions(ofColumnsOf: shown),
-        zip(found, shown.columns).allSatisfy({ holder.columns[$0].type == $1.type })
-      else { return nil }
-      positions = found
-    }
-    self.source = source
-    table = source.table
-    layout = TableLayout(holder, index: holder.primaryKey, in: stored)
-    start = isOwn ? source.start : nil
-    end = source.end?.timestamp
-  }
+  /// Has the columns of the decoded rows. See `ColumnMapping.table`.
+  var table: RowTable { mapping.table }
 
-  /// For any storage. `own` is its source.
-  init(of own: FeedSource, in stored: Table, shownAs source: FeedSource) {
-    let holder = own.table.descriptor
-    let shown = source.table.descriptor
+  init(
+    _ mapping: ColumnMapping, in stored: Table, shownAs source: FeedSource, from start: Timestamp?, to end: Timestamp?
+  ) {
     self.source = source
-    if let (extended, found) = Self.columnsByID(of: holder, in: shown) {
-      table = source.table
-      layout = TableLayout(extended, index: extended.primaryKey, in: stored)
-      positions = found.elementsEqual(extended.columns.indices) ? nil : found
-    } else {
-      // Names alone do not identify columns across catalogs, because they can be renamed.
-      let isAligned = holder.hasSameColumns(as: shown)
-      table = isAligned && (holder.storage === shown.storage || shown.typedStorage == nil) ? source.table : own.table
-      layout = TableLayout(holder, index: holder.primaryKey, in: stored)
-      positions = nil
-    }
-    start = own.start
-    end = own.end?.timestamp
-  }
-
-  /// Returns the descriptor of former storage with the columns that have been added since, and the position in it of each shown column.
-  ///
-  /// An online rewrite keeps the ids of columns, also in generated partitions. Returns nil for other tables, or if a type has changed.
-  private static func columnsByID(of holder: TableDescriptor, in shown: TableDescriptor) -> (TableDescriptor, [Int])? {
-    let sharesIDs = holder.oid == shown.oid || holder.isGeneratedPartition && holder.partitionOf?.parent == shown.oid
-    guard sharesIDs, holder.storage !== shown.storage, holder.typedStorage == nil, shown.typedStorage == nil else {
-      return nil
-    }
-    var extended = holder
-    extended.columns += shown.columns.filter { $0.id > holder.lastColumn }
-    extended.lastColumn = max(holder.lastColumn, shown.lastColumn)
-    var positions: [Int] = []
-    for column in shown.columns {
-      guard let position = extended.columns.firstIndex(where: { $0.id == column.id && $0.type == column.type }) else {
-        return nil
-      }
-      positions.append(position)
-    }
-    return (extended, positions)
+    self.mapping = mapping
+    self.start = start
+    self.end = end
+    layout = TableLayout(mapping.holder, index: mapping.holder.primaryKey, in: stored)
   }
 
   /// Whether the policies of `source` can be applied to the decoded rows.
@@ -99,12 +49,8 @@ final class StoredRows {
   /// Returns the rows before and after a change, in the columns of `table`. See `FeedValues.rows`.
   func rows(of change: RowChange, snapshot: Timestamp?, _ values: FeedValues) throws -> [[Datum]?] {
     let rows = try values.rows(of: change, in: layout, snapshot: snapshot)
-    guard let positions else { return rows }
-    return rows.map { row in row.map { stored in positions.map { stored[$0] } } }
+    return rows.map { row in row.map { mapping.apply(to: $0) } }
   }
-
-  /// The positions of the key's columns in a decoded row. A partition can have a key although its table has none.
-  var keyPositions: [Int] { source.table.keyPositions.isEmpty ? [] : table.keyPositions }
 
   /// Returns the key of a change in the encoding of the watchers' ranges, without a table's prefix. `row` is one of its rows.
   func watchedKey(of change: RowChange, row: [Datum], isHashed: Bool) -> [UInt8] {
