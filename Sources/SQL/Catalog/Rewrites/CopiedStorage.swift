@@ -25,8 +25,11 @@ extension TableDescriptor {
   /// The id of the stored table with the rows. Nil for named storage.
   package var storageID: OID? { StorageName.parse(storage)?.id }
 
-  /// Whether both tables have columns with the same names and types, in the same order.
+  /// Whether both tables have columns with the same names, types and collations, in any order.
   package func hasSameColumns(as other: TableDescriptor) -> Bool {
-    columns.elementsEqual(other.columns) { $0.name === $1.name && $0.type == $1.type }
+    guard columns.count == other.columns.count, let found = try? positions(ofColumnsOf: other) else { return false }
+    return found.elementsEqual(other.columns) { position, column in
+      columns[position].type == column.type && columns[position].collation == column.collation
+    }
   }
 }

@@ -84,6 +84,5 @@ struct RowMovements {
     }
     return source.typedStorage == nil && source.rewrite?.target?.conversions.isEmpty == true
       && source.hasSameColumns(as: destination) && keyNames(of: source) === keyNames(of: destination)
-      && source.columns.elementsEqual(destination.columns) { $0.collation == $1.collation }
   }
 }
