@@ -342,7 +342,7 @@ class Schemas(SQLCase):
         self.create_accounts()
         observer = self.connect(3)
         self.a.execute("insert into accounts select g, g from generate_series(3, 600) g")
-        # Unlike FOR UPDATE, this locks only the row, and so lets the build begin.
+        # This lock lets the build begin, and stops it at the last row.
         holder = database.client.begin()
         self.addCleanup(holder.rollback)
         holder.using({"fs-schema": self.schema}).locking("update").on("accounts").row("GET", 600)

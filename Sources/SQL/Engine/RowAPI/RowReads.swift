@@ -45,6 +45,9 @@ struct RowReads {
     }
   }
 
+  /// Thrown if locking a table has loaded a newer catalog, with which the call has to be authorized and parsed again.
+  private struct CatalogReloaded: Error {}
+
   private let call: RowCall
   private let permit: RowPermit
   private var transaction: SQLTransaction { call.currentTransaction }
@@ -93,14 +96,24 @@ struct RowReads {
       }
       return reader
     }
-    func serve(in transaction: SQLTransaction) throws -> Reply {
-      if call.request.transaction?.lock != nil { try lockRewrittenTables(among: names, call) }
-      let reader = try authorize(in: transaction)
-      let queries = try reads.map(reader.query)
-      var reply =
-        if case .lookups = operation { try reader.combined(queries, of: reads) } else {
-          try reader.read(queries[0], after: 0)
+    func readRows(in transaction: SQLTransaction) throws -> Reply {
+      while true {
+        let reader = try authorize(in: transaction)
+        let queries = try reads.map(reader.query)
+        do {
+          if case .lookups = operation { return try reader.combined(queries, of: reads) }
+          return try reader.read(queries[0], after: 0)
+        } catch is CatalogReloaded {
+          try call.node.checkInterrupt()
+        } catch let error as Rejection where error.code == .rowNotFound && call.request.transaction?.lock != nil {
+          // A missing row is a result too. Rolling back the call would release the lock on its key.
+          try transaction.commit()
+          throw error
         }
+      }
+    }
+    func serve(in transaction: SQLTransaction) throws -> Reply {
+      var reply = try readRows(in: transaction)
       guard reply.problem == nil else { return reply }
       // The leader's answer is never stale.
       if isFollower { reply.staleness = Nanoseconds(0) }
@@ -119,15 +132,6 @@ struct RowReads {
       }
       throw error
     }
-  }
-
-  /// Makes the exchange of an online rewrite wait for a transaction that locks rows. Those locks do not apply to the new storage.
-  private static func lockRewrittenTables(among names: [String], _ call: RowCall) throws {
-    let tables: [OID] = names.compactMap { call.find($0).flatMap { $0.rewrite == nil ? nil : $0.oid } }
-    guard !tables.isEmpty else { return }
-    // A role that may not lock the rows must not be able to hold up the exchange.
-    _ = try RowPermit.forReading(call)
-    try call.currentTransaction.lockDescriptors(tables.sorted(), .keyShare)
   }
 
   /// Serves a read of one row from its latest version, which needs neither a snapshot nor a transaction of the node. The
@@ -325,8 +329,26 @@ struct RowReads {
     return reply
   }
 
-  /// Returns nil for a row that a policy hides. Such a row is not locked.
+  /// Locks the definitions of the tables that store these keys, as SQL does before it locks rows. A row lock applies only to the
+  /// present storage, which TRUNCATE or a rewrite would otherwise replace. Throws `CatalogReloaded`.
+  private func lockTables(of keys: [[UInt8]], _ query: Query) throws {
+    let table = query.table.descriptor
+    guard !keys.isEmpty, !table.isImplicit else { return }
+    let catalog = transaction.stored
+    if let routes = query.routes {
+      let partitions: [RowPartition] = keys.map { routes[$0] }
+      // `keyShare` would admit a new partition for a key that has none.
+      let mode: LockMode = partitions.allSatisfy(\.isLeaf) ? .keyShare : .share
+      try PartitionLocker(call).lock([(table: table.oid, leaves: partitions.map { $0.descriptor })], mode)
+    } else {
+      try transaction.lockDescriptors([table.oid], .keyShare)
+    }
+    guard transaction.stored === catalog else { throw CatalogReloaded() }
+  }
+
+  /// Returns nil for a row that a policy hides. Such a row is not locked. This is the only function through which a read locks rows.
   private func states(_ keys: [[UInt8]], of query: Query) throws -> [RowState?] {
+    if call.request.transaction?.lock != nil { try lockTables(of: keys, query) }
     let read = call.request.transaction?.lock.map(SessionRead.locked) ?? .snapshot
     guard permit.isRestricted else { return try transaction.storage.inspect(keys, read) }
     var states = try visibleStates(keys, of: query, .snapshot, from: .snapshot)

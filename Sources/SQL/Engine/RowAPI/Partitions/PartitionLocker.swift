@@ -5,11 +5,15 @@ import FSSQLStorage
 import FSSQLTypes
 import FSTables
 
-/// Finds the leaves of a write's inserts, and locks the leaves of all its steps, before the first row is written.
+/// Finds the leaves of a write's inserts, and locks the leaves of all its steps, before the first row is written. A read with
+/// `fs-lock` locks its leaves in the same way.
 ///
 /// As in SQL, a leaf in a colocation group of its own is locked only there, so the write can commit in that shard (Docs/Decisions/0205).
 /// That lock confirms the route, because a change of the leaf's bounds rewrites its descriptor.
 struct PartitionLocker {
+  /// A partitioned table that a call names, and those of its leaves that the call uses.
+  typealias Use = (table: OID, leaves: [TableDescriptor])
+
   private let call: RowCall
   private let transaction: SQLTransaction
   /// The catalog with which the steps were parsed.
@@ -97,17 +101,23 @@ struct PartitionLocker {
 
   /// Returns whether the catalog is still the same.
   private func lock(for steps: [WriteStep]) throws -> Bool {
+    var uses: [Use] = []
+    for step in steps where step.table.isPartitioned { uses.append((step.table.descriptor.oid, step.leaves)) }
+    try lock(uses, .share)
+    return transaction.stored === catalog
+  }
+
+  /// Locks the leaves, and the named tables unless the leaves suffice. It may load a newer catalog.
+  func lock(_ uses: [Use], _ mode: LockMode) throws {
     // Only a lock shows that the definitions at an older snapshot are still those of the named table.
     let isLatest = try transaction.storage.isolation == .readCommitted || transaction.isCatalogKnownToBeLatest()
     var named: Set<OID> = []
     var leaves: Set<OID> = []
-    for step in steps where step.table.isPartitioned {
-      let used = step.leaves
+    for (table, used) in uses {
       leaves.formUnion(used.map(\.oid))
-      if !isLatest || used.isEmpty || !used.allSatisfy(isGrouped) { named.insert(step.table.descriptor.oid) }
+      if !isLatest || used.isEmpty || !used.allSatisfy(isGrouped) { named.insert(table) }
     }
-    try transaction.lockDescriptors(named.sorted() + leaves.subtracting(named).sorted(), prefersSchemaKeys: true)
-    return transaction.stored === catalog
+    try transaction.lockDescriptors(named.sorted() + leaves.subtracting(named).sorted(), mode, prefersSchemaKeys: true)
   }
 
   private func isGrouped(_ leaf: TableDescriptor) -> Bool {
