@@ -304,6 +304,41 @@ class Role(unittest.TestCase):
             self.assertEqual(outcome("outsider", *way), "22023")
             self.assertEqual(outcome(READER, f"set filestore.as_of = '@{last_commit()}'", *way), SHOWN)
 
+    def test_only_an_identifier_that_was_exported_can_be_imported(self):
+        """Each of its three numbers is varied, beside every kind of open transaction."""
+        create("forged", f"{TABLE}; delete from t")
+
+        def imports(*numbers):
+            identifier = "-".join(f"{number:X}" for number in numbers)
+            return outcome("outsider", "begin isolation level repeatable read", f"set transaction snapshot '{identifier}'", "table forged.t")
+
+        def export(session):
+            return [int(part, 16) for part in session.execute("select pg_export_snapshot()").fetchone()[0].split("-")]
+
+        admin.execute("create database elsewhere")
+        with postgres.connect(cluster, dbname="elsewhere") as session:
+            other_database = export(session)[2]
+        for role, isolation in (SUPERUSER, "repeatable read"), ("outsider", "repeatable read"), (SUPERUSER, "read committed"):
+            with self.subTest(role=role, isolation=isolation), postgres.connect(cluster, user=role, password=cluster.make_token(role)) as exporter:
+                exporter.execute(f"begin isolation level {isolation}")
+                snapshot, begin, database = export(exporter)
+                admin.execute("insert into forged.t values (1, 'secret')")
+                hidden = last_commit()
+                admin.execute("delete from forged.t")
+                self.assertEqual((imports(snapshot, begin, database), imports(hidden, begin, database)), (ABSENT, "22023"))
+                with postgres.connect(cluster, dbname="elsewhere") as session, self.assertRaises(psycopg.errors.InvalidParameterValue):
+                    session.execute(f"begin isolation level repeatable read; set transaction snapshot '{snapshot:X}-{begin:X}-{other_database:X}'")
+                exporter.execute("commit")
+                self.assertEqual(imports(snapshot, begin, database), "22023")
+
+        with postgres.connect(cluster) as bystander:
+            admin.execute("insert into forged.t values (1, 'secret')")
+            bystander.execute("begin isolation level repeatable read; table forged.t")
+            admin.execute("delete from forged.t")
+            # The ID of a transaction starts with its begin.
+            begin = int(admin.execute("select id from fs_transactions where pid = %s", [bystander.info.backend_pid]).fetchone()[0][:16], 16)
+            self.assertEqual(imports(begin, begin, database), "22023")
+
     def test_the_setting_cannot_be_stored_or_set_by_code(self):
         snapshot = create("stored", TABLE)
         value = f"filestore.as_of = '@{snapshot}'"

@@ -82,6 +82,14 @@ package struct ClusterReport {
     return reply
   }
 
+  /// Whether a node has replied without this list, as one of an earlier release may.
+  func hasReply(without list: String) -> Bool {
+    reports.contains { report -> Bool in
+      if case .array = report[list] { return false }
+      return true
+    }
+  }
+
   /// Returns the rows of one list, ordered by node.
   package func records(_ list: String = "rows") -> [Record] {
     reports.flatMap { report -> [Record] in

@@ -38,6 +38,7 @@ package final class StatementMonitor: Sendable {
   package let usage = UsageStatistics()
   package let parameters: ServerParameters
   package let transactions = TransactionRegistry()
+  package let snapshots = SnapshotRegistry()
   let tenants = SessionMutex(TenantSample())
   private let statistics = SessionMutex(StatementStatistics())
   private let slowLog = SessionMutex(SlowLog())

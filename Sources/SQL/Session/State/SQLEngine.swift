@@ -143,6 +143,7 @@ package final class SQLEngine: Sendable {
   package func forgetSession(processID: Int32) {
     monitor.unregister(processID: processID)
     monitor.transactions.forget(processID: processID)
+    monitor.snapshots.forget(processID: processID)
     listeners.forget(processID)
     catalogs.endAllLoads()
   }

@@ -146,6 +146,7 @@ package final class SessionState: CatalogContext {
   /// Follows the end of a transaction that `hasIdentifiers`.
   @inline(never) func endIdentifiers(of storage: StorageTransaction, hasCommitted: Bool) {
     rowHandles.transactionEnded()
+    node.engine.monitor.snapshots.forget(processID: identity.processID)
     guard hasCommitted else { return transactionIDs.transactionEnded(.aborted) }
     // A transaction of the row API is decided later.
     transactionIDs.transactionEnded(storage.outer == nil ? .committed(storage.commitTimestamp) : .unknown)

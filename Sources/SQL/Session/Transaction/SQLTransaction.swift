@@ -144,7 +144,7 @@ package final class SQLTransaction {
     return try body()
   }
 
-  /// Whether the session's `TransactionIDs` or `RowHandles` have to learn of the transaction's end.
+  /// Whether the session's `TransactionIDs` or `RowHandles`, or the `SnapshotRegistry`, have to learn of the transaction's end.
   var hasIdentifiers: Bool {
     get { state.hasIdentifiers }
     set { state.hasIdentifiers = newValue }

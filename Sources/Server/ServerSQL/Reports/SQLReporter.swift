@@ -148,6 +148,7 @@ final class SQLReporter: SQLReports {
     case .transactionIDs:
       monitor.transactions.report(
         for: query.argument, now: Int64(FSRing.wallTime() / 1_000), startedAt: monitor.node.startedAt, to: &json)
+      monitor.snapshots.report(for: query.argument, to: &json)
     case .resetUsage: monitor.usage.reset(query.argument)
     case .resetStatementStatistics: monitor.resetStatistics()
     case .surveyRewrites: sql.surveyRewrites()
