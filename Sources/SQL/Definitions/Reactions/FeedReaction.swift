@@ -32,7 +32,7 @@ struct FeedReaction: CatalogReaction {
     guard let movements else { return }
     for versions in change.tables where !versions.oid.isTemporary {
       resetAfterLoss(versions, movements)
-      if !movements.isExchange { try resetAfterGain(versions) }
+      if movements.isExchange { resetIfCreated(versions) } else { try resetAfterGain(versions) }
     }
     if movements.isExchange { try recordCopies(movements, in: change) }
   }
@@ -94,7 +94,8 @@ struct FeedReaction: CatalogReaction {
 
   // MARK: - Partitions
 
-  /// Resets the tables that no longer have the rows of a changed table's former storage, unless an exchange has copied them as they were.
+  /// Resets the tables that no longer have the rows of a changed table's former storage. An exchange only moves rows within the tables that
+  /// `keepsRows`, also if it links a partition to another parent.
   private func resetAfterLoss(
     _ versions: CatalogChange.Versions<TableDescriptor>, _ movements: RowMovements
   ) {
@@ -106,7 +107,7 @@ struct FeedReaction: CatalogReaction {
     // The feed of a plain table ends with its storage, but one that is still reading that storage's sources would not notice.
     let isResetItself = !keepsStorage && (old.isPartitioned || old.lastCopy != nil)
     for former in (isResetItself ? [old] : []) + movements.formerAncestors(of: old) {
-      guard let table = catalog.table(former.oid) else { continue }
+      guard let table = catalog.table(former.oid), !movements.keepsRows(of: former.oid) else { continue }
       // Feeds of all tables do not show generated partitions, so they would otherwise not show this change.
       let isAnnounced = old.isGeneratedPartition && !table.isGeneratedPartition && table.storage === former.storage
       DefinitionWriter(editor.transaction).resetFeeds(of: table.oid, isAnnounced: isAnnounced)
@@ -153,6 +154,12 @@ struct FeedReaction: CatalogReaction {
   }
 
   // MARK: - Online rewrites
+
+  /// The sources of a new partition have also had other rows. A generated one needs no row, because `FeedLocator` knows that of it.
+  private func resetIfCreated(_ versions: CatalogChange.Versions<TableDescriptor>) {
+    guard versions.old == nil, let new = versions.new, !new.isGeneratedPartition else { return }
+    DefinitionWriter(editor.transaction).resetFeeds(of: new.oid, isAnnounced: false)
+  }
 
   private func recordCopies(_ movements: RowMovements, in change: CatalogChange) throws {
     let followed = change.tables.compactMap { versions -> TableDescriptor? in

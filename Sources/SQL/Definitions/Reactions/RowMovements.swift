@@ -11,10 +11,10 @@ struct RowMovements {
   private let catalog: StoredCatalog
   /// The changed tables as they were. None of these four is ever iterated.
   private var before: [OID: TableDescriptor] = [:]
-  /// The tables whose rows, or those of a partition, have been copied with the same columns, values and keys.
+  /// The tables with rows that have been copied with the same columns, values and keys, and are still in the table or in its partitions.
   private var kept: Set<OID> = []
-  /// The same for any other copy. A partitioned table can be in both.
-  private var converted: Set<OID> = []
+  /// The tables with rows that have been converted, or have left the table. A table can be in both.
+  private var disturbed: Set<OID> = []
   /// By the OID of a dropped partitioned table.
   private var droppedLeaves: [OID: [OID]] = [:]
 
@@ -32,8 +32,8 @@ struct RowMovements {
   /// Whether the change is the exchange of an online rewrite.
   var isExchange: Bool { !copies.isEmpty }
 
-  /// Whether the exchange has moved all rows of a table as they were, so that feeds can follow them.
-  func keepsRows(of table: OID) -> Bool { kept.contains(table) && !converted.contains(table) }
+  /// Whether the exchange has left a table with the rows that it had, so that its feeds can follow them.
+  func keepsRows(of table: OID) -> Bool { kept.contains(table) && !disturbed.contains(table) }
 
   /// Returns the ids of the stored tables that were dropped with a partitioned table. Named storage has the id 0.
   func leaves(ofDropped table: OID) -> [OID] { droppedLeaves[table] ?? [] }
@@ -61,8 +61,13 @@ struct RowMovements {
     for new in change.tables.compactMap({ $0.new }) {
       guard let origins = sources[Name(new.storage)] else { continue }
       let keepsRows = origins.allSatisfy { Self.keepsRows(of: $0, in: new) }
-      let affected: [OID] = origins.flatMap { [$0] + formerAncestors(of: $0) }.map { $0.oid }
-      if keepsRows { kept.formUnion(affected) } else { converted.formUnion(affected) }
+      let receivers: [OID] = [new.oid] + catalog.ancestors(of: new).map { $0.oid }
+      for origin in origins {
+        let former: [TableDescriptor] = [origin] + formerAncestors(of: origin)
+        for table in former {
+          if keepsRows, receivers.contains(table.oid) { kept.insert(table.oid) } else { disturbed.insert(table.oid) }
+        }
+      }
       let ids = origins.compactMap { $0.storageID }
       copies.append((new.oid, CopiedStorage(name: new.storage, sources: ids, keepsRows: keepsRows)))
     }
