@@ -10,6 +10,11 @@ package struct CopiedStorage: Codable, Sendable {
   package var sources: [OID]
   /// Whether the rows have the same columns, values and keys as before.
   package var keepsRows: Bool
+  /// True if feeds of all tables show some rows under this table either only before the exchange or only after it, and otherwise nil.
+  package var isRegrouped: Bool?
+
+  /// Whether a feed of all tables shows the same rows under the table as before.
+  package var keepsShownRows: Bool { keepsRows && isRegrouped != true }
 
   package init(name: String, sources: [OID], keepsRows: Bool) {
     self.name = name

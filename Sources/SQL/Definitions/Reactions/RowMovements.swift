@@ -58,14 +58,20 @@ struct RowMovements {
       }
     }
     guard !sources.isEmpty else { return }
+    // See `CopiedStorage.isRegrouped`. Never iterated.
+    var regrouped: Set<OID> = []
     for new in change.tables.compactMap({ $0.new }) {
       guard let origins = sources[Name(new.storage)] else { continue }
       let keepsRows = origins.allSatisfy { Self.keepsRows(of: $0, in: new) }
       let receivers: [OID] = [new.oid] + catalog.ancestors(of: new).map { $0.oid }
+      let shown = catalog.logicalTable(of: new).oid
       for origin in origins {
         let former: [TableDescriptor] = [origin] + formerAncestors(of: origin)
         for table in former {
           if keepsRows, receivers.contains(table.oid) { kept.insert(table.oid) } else { disturbed.insert(table.oid) }
+        }
+        if let formerlyShown = former.first(where: { !$0.isGeneratedPartition }), formerlyShown.oid != shown {
+          regrouped.formUnion([formerlyShown.oid, shown])
         }
       }
       let ids = origins.compactMap { $0.storageID }
@@ -79,6 +85,9 @@ struct RowMovements {
       }
       let ids = [old.storageID].compactMap { $0 }
       copies.append((new.oid, CopiedStorage(name: new.storage, sources: ids, keepsRows: keepsRows(of: new.oid))))
+    }
+    for position in copies.indices where regrouped.contains(copies[position].table) {
+      copies[position].storage.isRegrouped = true
     }
   }
 

@@ -349,7 +349,7 @@ final class FeedTranslator {
   }
 
   /// A table that gets new storage is dropped and created again, because its rows follow as insertions. An online rewrite that keeps the rows
-  /// is only an alteration. Generated partitions do not appear.
+  /// under the same name is only an alteration. Generated partitions do not appear.
   private func schemaChanges(_ change: RowChange, in database: DatabaseDescriptor, isSnapshot: Bool, at mark: TimeMark)
     throws
     -> [SQLChange]
@@ -392,7 +392,7 @@ final class FeedTranslator {
         return new.json == implicit && new.scope == TableScope() ? [] : [event(.alter, 1)].compactMap(\.self)
       }
       guard let old = described[0], let new = described[1],
-        old.table.storage === new.table.storage || new.table.copiedStorage?.keepsRows == true
+        old.table.storage === new.table.storage || new.table.copiedStorage?.keepsShownRows == true
       else {
         return [event(.drop, 0), event(.create, 1)].compactMap(\.self)
       }
