@@ -255,6 +255,8 @@ package struct RetiredTable: Codable {
   package var types: [TypeDescriptor]?
   /// Whether the table got other storage, instead of being dropped. Release 1.0 did not record it.
   package var isReplaced: Bool?
+  /// True for a partition that an online rewrite has dropped. It counts as replaced, because other tables have its rows.
+  package var isDissolved: Bool?
   /// The timestamp at which the table got this storage, if it is known.
   package var claimedAt: UInt64?
   /// Identifies storage whose name can be reused (`InitialPlacement.lineage`). The record's key then has the table's OID.
@@ -281,6 +283,9 @@ package struct RetiredTable: Codable {
     self.isReplaced = isReplaced
     self.claimedAt = claimedAt
   }
+
+  /// Whether the table is known to have ended with this storage.
+  package var isLast: Bool { isReplaced == false || isDissolved == true }
 }
 
 extension SQLType {

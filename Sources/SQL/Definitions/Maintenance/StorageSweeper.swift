@@ -262,7 +262,7 @@ package final class StorageSweeper {
     var dropped: [OID: OID] = [:]
     for case (let id, let row?) in zip(ids, rows) {
       let record = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
-      if record.isReplaced == false, record.leaves != nil || record.table.lastCopy != nil {
+      if record.isLast, record.leaves != nil || record.table.lastCopy != nil {
         dropped[id] = record.table.oid
       }
       guard let lineage = record.lineage else { continue }

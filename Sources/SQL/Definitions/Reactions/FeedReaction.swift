@@ -70,6 +70,7 @@ struct FeedReaction: CatalogReaction {
     if let movements {
       let exists = catalog.table(table.oid) != nil
       if exists, movements.keepsRows(of: table.oid) { retired.isContinued = true }
+      if !exists, movements.isExchange { retired.isDissolved = true }
       if !exists, table.isPartitioned { retired.leaves = movements.leaves(ofDropped: table.oid) }
       let ancestors = movements.formerAncestors(of: table)
       if table.isGeneratedPartition { retired.logicalTable = ancestors.first { !$0.isGeneratedPartition }?.oid }

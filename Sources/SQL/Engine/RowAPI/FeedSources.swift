@@ -151,8 +151,8 @@ final class FeedSources {
 
   /// Returns the table whose name, columns, privileges and policies apply to the rows of a stored table. Throws `cursor-too-old`.
   func shown(_ stored: Table) throws -> FeedSource? {
-    guard let source = try followed(stored) else { return nil }
-    return try source.logicalTable.map { try latestSource(of: $0, in: source.database) } ?? source
+    guard let own = try source(stored), let oid = own.logicalTable else { return try followed(stored) }
+    return try latestSource(of: oid, in: own.database)
   }
 
   /// Returns a table with its present or its last storage. Throws `cursor-too-old` if its definition is gone.
@@ -178,7 +178,7 @@ final class FeedSources {
     try transaction.storage.scan(transaction.catalogTable().retired, .never) { rows in
       for row in rows where last == nil {
         let record = try RetiredTable(json: Array(KeyValueTable.value(in: row.row)))
-        if record.table.oid == oid, record.isReplaced == false { last = record }
+        if record.table.oid == oid, record.isLast { last = record }
       }
     }
     return last
