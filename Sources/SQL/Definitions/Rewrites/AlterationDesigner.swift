@@ -155,6 +155,8 @@ struct AlterationDesigner {
         throw SQLError.unsupported(
           "an online change of identity column \"\(column.name)\" other than to a wider integer")
       }
+      // It has the old type. A partitioned table keeps its storage, so nothing else would clear it.
+      altered.new.columns[position].missingValue = nil
       let value = Self.withoutAssignedModifier(retyping.values[position])
       altered.conversions.append(.init(column: column.name, value: try retyping.binder.stored(value)))
       if !retyping.keepsValues(at: position) || column.collation != old.columns[position].collation {
