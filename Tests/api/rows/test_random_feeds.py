@@ -32,7 +32,8 @@ class Program:
         self.states = []
         self.run(f"create table @ (k int primary key, v int) {'partition by hash (k)' * is_made_by_hand}")
         if is_made_by_hand:
-            self.run("create table @_part partition of @ for values with (modulus 1, remainder 0)")
+            columns = "v int, k int not null" if seed % 4 == 1 else "k int not null, v int"
+            self.run(f"create table @_part ({columns}); alter table @ attach partition @_part for values with (modulus 1, remainder 0)")
         case.bookmark()
         case.bookmark(of_all_tables=True)
         self.run(f"insert into @ select k, 0 from generate_series({KEYS[0]}, {KEYS[-1]}) k")
@@ -141,6 +142,9 @@ class LaggingFeeds(test_partitioned_feeds.FeedCase):
 
     def test_hand_made_partitions_pass_their_rows_on(self):
         self.check(["rewrite", "isolate", "isolate", "undistribute"], is_made_by_hand=True)
+
+    def test_a_partition_has_its_columns_in_another_order(self):
+        self.check(["undistribute"], is_made_by_hand=True, seed=1)
 
     def test_generated_partitions_are_replaced_twice(self):
         self.check(["distribute", "isolate", "split"], is_made_by_hand=False)
