@@ -95,8 +95,8 @@ struct FeedReaction: CatalogReaction {
 
   // MARK: - Partitions
 
-  /// Resets the tables that no longer have the rows of a changed table's former storage. An exchange only moves rows within the tables that
-  /// `keepsRows`, also if it links a partition to another parent.
+  /// Resets the tables that no longer have the rows of a changed table's former storage. A table for which `keepsRows` is true has lost none,
+  /// even if the exchange has linked one of its partitions to another parent.
   private func resetAfterLoss(
     _ versions: CatalogChange.Versions<TableDescriptor>, _ movements: RowMovements
   ) {
