@@ -377,7 +377,7 @@ class Statements(Case):
         transaction.put(A, 11)
         transaction.on("dropped").put(A, 1)
         self.client.call("DELETE", "/v1/tables/dropped?confirm=dropped")
-        self.fails("table-not-found", transaction.commit)
+        self.conflicts(transaction.commit)
         self.assertEqual((transaction.status(), self.client.scan()), ({"state": "aborted"}, INITIAL))
 
     def test_a_table_that_is_replaced_does_not_pass_for_an_empty_one(self):

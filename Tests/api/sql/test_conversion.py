@@ -126,7 +126,7 @@ class Rewrite(unittest.TestCase):
         writer.put(1, 5)
         self.sql.execute("begin isolation level repeatable read; select 1")
         patch(table)
-        self.assertRaises(Problem, writer.commit)
+        self.assertEqual(self.code(writer.commit), "serialization-failure")
         self.assertEqual(self.code(reader.get, 1), "serialization-failure")
         self.assertRaises(psycopg.errors.SerializationFailure, self.sql.execute, "table older")
         self.sql.execute("rollback")

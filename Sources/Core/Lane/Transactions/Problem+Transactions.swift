@@ -56,6 +56,12 @@ extension Problem {
   /// keep its code, or the client would repeat the call instead of the transaction.
   var asRollback: Problem {
     guard !endsTransaction, code != .tooLarge else { return self }
+    if code == .tableNotFound {
+      // The table may only have got other storage. If it is gone, the next attempt finds that out.
+      var problem = Problem(.serializationFailure, "A table was dropped or rewritten concurrently. \(Self.runAgain)")
+      problem.table = table
+      return problem
+    }
     let cause = code == .diskFull || retry == .never ? " \(detail)" : ""
     var problem = Problem(
       retry == .never ? code : .serializationFailure,
