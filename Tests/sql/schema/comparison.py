@@ -2,6 +2,7 @@
 
 import collections
 import itertools
+import re
 
 from connection import Result
 
@@ -73,6 +74,8 @@ class _Run:
         self._uses = uses
         self._history = []
         self._transaction = []
+        # The text of each prepared statement, by PostgreSQL's session and the name.
+        self._prepared = {}
         self._slots = []
         self._has_failed_since_alignment = False
 
@@ -86,7 +89,8 @@ class _Run:
 
     def _run_step(self, step):
         self._history.append(step)
-        self._transaction = [step] if self._theirs.is_idle else [*self._transaction, step]
+        statement = self._statement_of(step)
+        self._transaction = [statement] if self._theirs.is_idle else [*self._transaction, statement]
         is_outside_session = step in (steps.CHECK, steps.SWITCH) or any(steps.annotation(step, name) for name in ("slot", "api", "job"))
         if is_outside_session and not self._theirs.is_idle:
             # Only shrinking can put such a step into a transaction, for whose locks it would then wait.
@@ -106,9 +110,17 @@ class _Run:
             if self._slots and self._theirs.is_idle:
                 self._compare_slots()
 
+    def _statement_of(self, step):
+        """Returns the prepared statement with its argument if the step executes one, and otherwise the step."""
+        call = re.match(r"execute (\w+) \((\d+)\)", step)
+        prepared = call and self._prepared.get((self._theirs, call[1]))
+        return prepared.replace("$1", call[2]) if prepared else step
+
     def _compare_statement(self, step):
         ours = outcome(self._ours, step)
         theirs = outcome(self._theirs, step)
+        if theirs.state is None and (prepared := re.match(r"prepare (\w+) \(int\) as (.*)", step)):
+            self._prepared[self._theirs, prepared[1]] = prepared[2]
         self._has_failed_since_alignment |= may_have_computed_rows(theirs)
         if ours.state != theirs.state or (ours.state or "").startswith("XX") or self._ours.has_failed != self._theirs.has_failed:
             self._explain("outcome", ours, theirs)

@@ -22,7 +22,7 @@ class Difference:
     theirs: object = ()
     # The steps that have run, of which the last one has shown the difference.
     history: list = field(default_factory=list)
-    # The steps of the transaction to which that step belongs, including itself.
+    # The steps of the transaction to which that step belongs, including itself. Each EXECUTE is replaced by the statement that it runs.
     transaction: list = field(default_factory=list)
     # Returns the rows of a query on PostgreSQL's committed state. Only rules may call it, because the program then continues.
     ask: Callable | None = None
@@ -32,6 +32,11 @@ class Difference:
     @property
     def step(self):
         return self.history[-1]
+
+    @property
+    def statement(self):
+        """The step, or for an EXECUTE the statement that it runs."""
+        return self.transaction[-1] if self.transaction and self.step.startswith("execute ") else self.step
 
     @property
     def states(self):
@@ -44,7 +49,7 @@ class Difference:
         return getattr(self.ours, "state", None) in ("XX000", "XX001", "XX002", "internal")
 
     def step_has(self, pattern):
-        return re.search(pattern, steps.without_hints(self.step)) is not None
+        return re.search(pattern, steps.without_hints(self.statement)) is not None
 
     def transaction_has(self, pattern):
         return any(re.search(pattern, steps.without_hints(step)) for step in self.transaction)

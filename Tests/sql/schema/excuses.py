@@ -97,7 +97,7 @@ def may_move_rows(difference):
         return False
     assigns = rf"\bset (?:(?! where ).)*\b({columns})\b(?:[\w, ]*\))? = "
     has_action = difference.history_has("on (update|delete) (cascade|set )") and difference.transaction_has(r"\b(update|delete|merge)\b")
-    is_indirect = difference.transaction_has(r"^(execute|call) |\bfn\d") or difference.history_has("^create .*trigger")
+    is_indirect = difference.transaction_has(r"^call |\bfn\d") or difference.history_has("^create .*trigger")
     return difference.transaction_has(assigns) or has_action or (is_indirect and difference.history_has(assigns))
 
 
@@ -240,7 +240,7 @@ def order_of_rows_under_a_unique_key(difference):
     if re.search(r"\bupdate\b|SQL function", context, re.IGNORECASE):
         return bool(re.search(computed, context)) or difference.history_has(f"^create .*(function|procedure) .*{computed}|on update cascade")
     tag = difference.ours.tag or difference.theirs.tag
-    return difference.step_has(r"\bupdate\b|^execute") and tag not in ("UPDATE 0", "UPDATE 1", "MERGE 1", "INSERT 0 1")
+    return difference.step_has(r"\bupdate\b") and tag not in ("UPDATE 0", "UPDATE 1", "MERGE 1", "INSERT 0 1")
 
 
 @rule(Remedy.NONE)
@@ -396,7 +396,7 @@ def invalid_foreign_key_in_a_row_that_is_written_twice(difference):
     for old, new in re.findall(r"rename column (\w+) to (\w+)", history[history.rindex(f"constraint {name[1]} foreign key"):]):
         if old in columns:
             columns.add(new)
-    assignments = re.sub("'[^']*'", "", difference.step).partition(" set ")[2].rsplit(" where ", 1)[0]
+    assignments = re.sub("'[^']*'", "", difference.statement).partition(" set ")[2].rsplit(" where ", 1)[0]
     return columns.isdisjoint(re.findall(r"\w+", assignments))
 
 
@@ -650,7 +650,7 @@ def merge_without_an_action_in_a_read_only_transaction(difference):
 @rule(Remedy.OMIT_STEP)
 def invalid_foreign_key_under_a_new_primary_key(difference):
     """An update of a row's primary key checks its NOT VALID foreign keys, even if their columns are unchanged (Docs/SQL.md)."""
-    if difference.states[:1] != ("23503",) or "insert or update" not in difference.ours.message or not difference.transaction_has(r"\bupdate\b|^execute|fn\d"):
+    if difference.states[:1] != ("23503",) or "insert or update" not in difference.ours.message or not difference.transaction_has(r"\bupdate\b|fn\d"):
         return False
     return difference.history_has(rf"{violated_constraint(difference)} foreign key .* not valid") and difference.history_has(r"primary key")
 
@@ -769,7 +769,7 @@ def cascade_to_a_column_with_pending_events(difference):
     """A pending event has its rows with all their columns, so a cascade cannot drop one. PostgreSQL checks only ALTER TABLE (Docs/SQL/Triggers.md)."""
     if difference.states != ("55006", None) or not re.match("cannot ALTER TABLE .* pending trigger events", difference.ours.message):
         return False
-    has_written = difference.transaction_has(r"\b(insert|update|delete|merge|copy|execute|call|fn\d)\b")
+    has_written = difference.transaction_has(r"\b(insert|update|delete|merge|copy|call|fn\d)\b")
     return difference.step_has("^drop .* cascade") and has_written and difference.history_has("^create constraint trigger .*defer")
 
 
@@ -987,7 +987,7 @@ def old_row_under_a_root_without_a_key(difference):
 @rule(Remedy.NONE)
 def writes_before_a_table_is_published(difference):
     """The earlier writes of a transaction that publishes a table, or attaches it to a published one, can be sent too (Docs/SQL/Publications.md)."""
-    write_then_publication = r"\b(insert|update|delete|merge|copy|execute|call|truncate|fn\d)\b.*(alter publication|attach partition|set schema)"
+    write_then_publication = r"\b(insert|update|delete|merge|copy|call|truncate|fn\d)\b.*(alter publication|attach partition|set schema)"
     return difference.aspect == "slot" and not difference.theirs and re.search(write_then_publication, " ".join(difference.transaction))
 
 
@@ -997,18 +997,12 @@ def deletion_of_a_row_that_was_inserted_before_its_table_was_published(differenc
     if difference.aspect != "slot" or difference.ours or not all(": D: " in change for change in difference.theirs):
         return False
     names = {table_of(change).split(".")[-1] for change in difference.theirs}
-    transaction = " ".join(with_prepared_statement(difference, step) for step in difference.transaction)
+    transaction = " ".join(difference.transaction)
     if not all(re.search(rf"insert into (\w+\.)?{name}\b.*alter publication .*delete from", transaction) for name in names):
         return False
     # A consumer that has got the row must also get its deletion.
     ours, _ = difference.whole
     return not any(deletes_inserted_row(deletion, change) for deletion in difference.theirs for change in ours if is_insertion(change))
-
-
-def with_prepared_statement(difference, step):
-    """Returns the latest PREPARE of the statement if the step is an EXECUTE, and otherwise the step."""
-    name = re.match(r"execute (\w+)", step)
-    return next((earlier for earlier in reversed(difference.history) if name and earlier.startswith(f"prepare {name[1]} ")), step)
 
 
 @rule(Remedy.NONE)

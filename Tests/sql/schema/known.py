@@ -40,7 +40,7 @@ def removal_needs_execute_on_an_index_function(difference):
     """FileStore computes the index entries of a removed row, and checks the privilege as for any call (Docs/Operating/Access-control.md)."""
     if difference.states != ("42501", None) or "permission denied for function im" not in difference.ours.message:
         return False
-    return difference.history_has(r"^create (unique )?index .*im\d") and difference.step_has(r"delete|update|^call|^execute|fn\d")
+    return difference.history_has(r"^create (unique )?index .*im\d") and difference.step_has(r"delete|update|^call|fn\d")
 
 
 @rule(Remedy.OMIT_STEP)
