@@ -416,7 +416,7 @@ package final class Reference {
         rows.append(replacements.isEmpty ? arguments : arguments + replacements[position])
       }
     }
-    _ = try run(template, rows: rows)
+    try session.transaction.triggers.runAction { _ = try run(template, rows: rows) }
   }
 
   private func template(for purpose: ChildStatement.Purpose) throws -> ChildStatement {

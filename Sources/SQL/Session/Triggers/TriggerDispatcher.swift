@@ -23,13 +23,23 @@ package final class TriggerDispatcher {
   private var log: EventLog?
   /// The triggers that are running, one inside the other, each with the queue from which its event comes, if any.
   private var running: [(site: TriggerCall.Site, queue: TriggerQueue?)] = []
+  /// The number of actions of foreign keys that are running, one inside the other.
+  private var runningActionCount = 0
   /// The last result of `renewed` for each trigger. Never iterated.
   private var renewals: [OID: (original: TriggerCall.Site, catalog: StoredCatalog, site: TriggerCall.Site?)] = [:]
 
   init(_ session: SessionState) { self.session = session }
 
   /// The value of `pg_trigger_depth`.
-  package var depth: Int { running.count }
+  package var depth: Int { running.count + runningActionCount }
+
+  /// Runs the action of a foreign key. PostgreSQL implements that as a trigger, so it counts towards `depth`. The AFTER triggers of
+  /// its rows fire later, with those of the statement that has caused it.
+  func runAction(_ body: () throws -> Void) rethrows {
+    runningActionCount += 1
+    defer { runningActionCount -= 1 }
+    try body()
+  }
 
   func restore(_ saved: State) {
     state = saved

@@ -425,3 +425,49 @@ update page set terms = null returning terms
 > NULL
 > NULL
 > UPDATE 2
+
+-- The action of a foreign key counts as a trigger, but its AFTER triggers fire with those of the statement.
+create table depths (n serial, line text)
+> CREATE TABLE
+create function note_depth() returns trigger language plpgsql as $$ begin insert into depths (line) values (concat_ws(' ', tg_name, old, pg_trigger_depth())); return coalesce(new, old); end $$
+> CREATE FUNCTION
+create table folder (id int primary key, parent int references folder on delete cascade on update set null)
+> CREATE TABLE
+insert into folder values (1, null), (2, 1), (3, 2), (4, null), (5, 4)
+> INSERT 0 5
+create table shortcut (folder int references folder on update cascade)
+> CREATE TABLE
+create trigger before_statement before update on shortcut execute function note_depth()
+> CREATE TRIGGER
+create trigger before_row before update or delete on folder for each row execute function note_depth()
+> CREATE TRIGGER
+create trigger after_row after update or delete on folder for each row execute function note_depth()
+> CREATE TRIGGER
+create trigger only_direct after update or delete on folder for each row when (pg_trigger_depth() = 0) execute function note_depth()
+> CREATE TRIGGER
+delete from folder where id = 1
+> DELETE 1
+update folder set id = 6 where id = 4
+> UPDATE 1
+select line from depths order by line collate "C"
+> after_row (1,) 1
+> after_row (2,1) 1
+> after_row (3,2) 1
+> after_row (4,) 1
+> after_row (5,4) 1
+> before_row (1,) 1
+> before_row (2,1) 2
+> before_row (3,2) 2
+> before_row (4,) 1
+> before_row (5,4) 2
+> before_statement 2
+> only_direct (1,) 1
+> only_direct (4,) 1
+create table pinned (folder int not null references folder on delete set null)
+> CREATE TABLE
+insert into pinned values (5)
+> INSERT 0 1
+delete from folder where id = 5
+> ERROR 23502
+select pg_trigger_depth()
+> 0
