@@ -28,11 +28,20 @@ def view_of_a_whole_row(difference):
     """Such a view depends on all columns of the table, so none can get another type or be dropped without it (Docs/SQL/Views.md)."""
     history = "\n".join(difference.history)
     views = re.findall(r"^create .*view (?:\w+\.)?(\w+) .*to_jsonb\(x\)", history, re.MULTILINE)
-    if difference.symptom() == "catalog of relations, missing object":
-        return difference.theirs[0][0].split(".")[-1] in views and difference.history_has("drop (column|attribute) .*cascade")
+    if missing := missing_relation(difference):
+        cascade = rf"view (\w+\.)?{missing} .*drop (column|attribute|type|domain) [^\n]*cascade"
+        return missing in views and re.search(cascade, history, re.DOTALL)
     is_refused = difference.states[:1] == ("0A000",) and "used by a view" in difference.ours.message
     is_kept = difference.states == ("2BP01", None) and difference.step_has("drop (column|attribute)")
     return bool(views) and (is_refused or is_kept)
+
+
+def missing_relation(difference):
+    """Returns the unqualified name of the relation that FileStore lacks, according to its catalog or its error, or None."""
+    if difference.symptom() == "catalog of relations, missing object":
+        return difference.theirs[0][0].split(".")[-1]
+    named = difference.states[:1] == ("42P01",) and re.search(r'"(?:\w+\.)?(\w+)" does not exist', difference.ours.message)
+    return named[1] if named else None
 
 
 @rule(Remedy.OMIT_STEP)
