@@ -50,7 +50,7 @@ def obstacle_to_an_online_rewrite(difference):
         return True
     if difference.step_has("fs_distribute"):
         # 42704: the type has no hash function. 42P17: the column is generated.
-        return difference.ours.state in ("0A000", "42704", "42P17")
+        return difference.ours.state in ("0A000", "42704", "42P17") or (difference.ours.state == "42P16" and "NO INHERIT" in difference.ours.message)
     if difference.step_has("fs_rewrite"):
         return difference.step_has("^alter table") and difference.ours.state == "0A000"
     return not distributions(difference) and bool(re.search("is not distributed|has no hash partition", difference.ours.message))
@@ -183,6 +183,12 @@ def order_of_a_view_that_is_not_updatable_and_its_missing_column(difference):
 
 
 @rule(Remedy.NONE)
+def order_of_a_relation_that_copy_refuses_and_its_columns(difference):
+    """PostgreSQL examines the list of columns before it finds that COPY does not accept this kind of relation, and FileStore afterwards."""
+    return difference.states in (("42809", "42P10"), ("42809", "42703")) and difference.ours.message.startswith("cannot copy ")
+
+
+@rule(Remedy.NONE)
 def order_of_a_missing_replica_identity_and_another_error(difference):
     """FileStore checks the replica identity while it binds the statement, and PostgreSQL when the statement starts."""
     return bool(difference.states) and all(difference.states) and "which is in publication" in difference.ours.message
@@ -206,6 +212,15 @@ def order_of_a_missing_privilege_and_an_invalid_constant(difference):
     if difference.states[:1] != ("42501",) or not difference.ours.message.startswith("permission denied"):
         return False
     return (difference.theirs.state or "").startswith("22") or (is_row_error(difference.theirs) and "domain" in difference.theirs.message)
+
+
+@rule(Remedy.NONE)
+def order_of_a_denied_view_and_a_long_constant(difference):
+    """PostgreSQL checks the privileges on a view before it converts the constants, and those on a table afterwards."""
+    if difference.states != ("22001", "42501") or not difference.theirs.message.startswith("permission denied for view"):
+        return False
+    length = re.search(r"\((\d+)\)$", difference.ours.message)
+    return bool(length) and any(len(constant) > int(length[1]) for constant in re.findall("'([^']*)'", difference.statement))
 
 
 @rule(Remedy.NONE)
@@ -275,6 +290,9 @@ def has_exchanged_numbers(difference):
     if difference.aspect not in ("rows", "traces", "slot", "table contents"):
         return False
     ours, theirs = ([str(item) for item in getattr(side, "rows", side)] for side in (difference.ours, difference.theirs))
+    if difference.aspect == "table contents":
+        # The numbers decide which rows a materialized view selects.
+        ours, theirs = ([text for text in texts if not re.match(r"\('(\w+\.)?m\d", text)] or texts for texts in (ours, theirs))
     number = r"(?<![\w.])-?\d+(?:\.\d+)?"
 
     def shapes(texts):
@@ -348,6 +366,25 @@ def foreign_key_to_a_detached_partition(difference):
     return re.search(rf"constraint {name} [^\n]*?references (\S+).* detach partition \1\b", "\n".join(difference.history), re.DOTALL)
 
 
+@rule(Remedy.OMIT_STEP)
+def detachment_of_a_directly_referenced_partition(difference):
+    """PostgreSQL 15 takes the inherited copies of a foreign key to that very partition for keys to its parent, and refuses (Docs/SQL/Partitioning.md)."""
+    removal = difference.states == (None, "23503") and re.fullmatch(r'removing partition "(\w+)" .* constraint "(\w+)"', difference.theirs.message)
+    return bool(removal) and difference.history_has(rf"constraint {removal[2]} (foreign key \([^)]*\) )?references (\w+\.)?{removal[1]}\b")
+
+
+@rule(Remedy.END)
+def check_of_a_concurrent_detachment_on_another_column(difference):
+    """PostgreSQL 15 copies that check to a subpartition with its parent's column numbers (findings/postgres-concurrent-detach-checks-wrong-column.sh)."""
+    if difference.symptom() != "catalog of constraints, property 1":
+        return False
+    detached = re.findall(r"detach partition (?:\w+\.)?(\w+) concurrently", "\n".join(difference.history))
+    name = difference.ours[0][0].split()[-1]
+    # The definitions of the check and of all its copies.
+    ours, theirs = ({row[1] for row in rows if row[0].endswith(f" {name}")} for rows in difference.whole)
+    return name.split("_")[0] in detached and len(ours) == 1 and len(theirs) > 1
+
+
 @rule(Remedy.END)
 def assigned_column_of_an_inherited_foreign_key(difference):
     """PostgreSQL 15 gives a partition's copy the parent's column numbers after ON DELETE SET, so its definition can name another column."""
@@ -385,19 +422,39 @@ def foreign_key_of_a_new_column_with_an_implicit_default(difference):
 @rule(Remedy.OMIT_STEP)
 def invalid_foreign_key_in_a_row_that_is_written_twice(difference):
     """PostgreSQL checks an unchanged key if the same transaction has written the row, and so finds an old orphan (Docs/SQL.md)."""
-    if difference.states != (None, "23503") or not difference.step_has("^update") or difference.theirs.context.strip():
+    violated = difference.states == (None, "23503") and re.match(r'insert or update on table "(\w+)" .* constraint "(\w+)"', difference.theirs.message)
+    columns = violated and columns_of_invalid_key(difference, violated[2])
+    if not columns:
         return False
-    name = re.match(r'insert or update .* constraint "(\w+)"', difference.theirs.message)
+    statements = list(difference.transaction)
+    if context := difference.theirs.context.strip():
+        checked = re.findall(r'^SQL statement "(.*)"$', context, re.MULTILINE)[:1]
+        statements += [nested for nested in checked if nested not in difference.statement]
+    elif difference.step_has("^(commit|set constraints)"):
+        checked = [statement for statement in statements if re.search(rf"\b(into|update|copy) (only )?(\w+\.)?{violated[1]}\b", statement)]
+    else:
+        checked = [difference.statement]
+    updates = [statement for statement in statements if re.search(r"\bupdate\b", statement)]
+    return len(updates) > 1 and bool(checked) and all(updates_other_columns(statement, columns) for statement in checked)
+
+
+def columns_of_invalid_key(difference, name):
+    """Returns all names that the columns of a foreign key have had. The set is empty unless the key was declared NOT VALID."""
     history = "\n".join(difference.history)
-    declarations = re.findall(rf"constraint {name[1]} foreign key \(([^)]*)\).* not valid", history) if name else ()
-    if not declarations or not any(re.search(r"\bupdate\b", step) for step in difference.transaction[:-1]):
-        return False
+    declarations = re.findall(rf"constraint {name} foreign key \(([^)]*)\).* not valid", history)
+    if not declarations:
+        return set()
     columns = set(declarations[-1].split(", "))
-    for old, new in re.findall(r"rename column (\w+) to (\w+)", history[history.rindex(f"constraint {name[1]} foreign key"):]):
+    for old, new in re.findall(r"rename column (\w+) to (\w+)", history[history.rindex(f"constraint {name} foreign key"):]):
         if old in columns:
             columns.add(new)
-    assignments = re.sub("'[^']*'", "", difference.statement).partition(" set ")[2].rsplit(" where ", 1)[0]
-    return columns.isdisjoint(re.findall(r"\w+", assignments))
+    return columns
+
+
+def updates_other_columns(statement, columns):
+    """Returns whether the statement is an UPDATE whose assignments name none of the columns."""
+    assignments = re.sub("'[^']*'", "", statement).partition(" set ")[2].rsplit(" where ", 1)[0]
+    return statement.startswith("update ") and columns.isdisjoint(re.findall(r"\w+", assignments))
 
 
 @rule(Remedy.END)
@@ -563,6 +620,16 @@ def outdated_equivalent_of_a_call(difference):
     return difference.states == (None, "42703") and difference.step_has(r"^/\*api ")
 
 
+@rule(Remedy.OMIT_STEP)
+def job_for_a_missing_table(difference):
+    """PostgreSQL lacks the job's table or column too, but runs an empty statement for the job. The step that made it has failed or was omitted."""
+    target = re.search(r"/\*job call \w+\('\{?([\w.]+)(?::(\w+))?", difference.step)
+    if not target or difference.states not in (("42P01", None), ("42703", None)):
+        return False
+    columns = [name for (name,) in difference.ask(f"select attname from pg_attribute where attrelid = to_regclass('{target[1]}')")]
+    return not columns if difference.ours.state == "42P01" else target[2] not in (None, *columns)
+
+
 # -- documented behavior
 
 
@@ -639,6 +706,35 @@ def generated_column_in_a_replica_identity(difference):
     if difference.states != ("42P10", None) or "which is in publication" not in difference.ours.message:
         return False
     return "replica identity has a generated column" in difference.ours.detail
+
+
+@rule(Remedy.OMIT_STEP)
+def row_filter_that_a_published_schema_overrides(difference):
+    """Such a filter has no effect, but PostgreSQL still requires its columns to be in the replica identity (Docs/SQL/Publications.md)."""
+    if difference.states[1:] != ("42P10",) or "publication WHERE expression" not in difference.theirs.detail:
+        return False
+    table = re.search(r'table "(\w+)"', difference.theirs.message)[1]
+    filters = difference.ask(f"""select (prpubid, relnamespace) in (select pnpubid, pnnspid from pg_publication_namespace)
+        from pg_publication_rel join pg_class c on c.oid = prrelid where relname = '{table}' and prqual is not null""")
+    return {is_overridden for (is_overridden,) in filters} == {"t"}
+
+
+@rule(Remedy.OMIT_STEP)
+def index_on_values_that_cannot_be_compared(difference):
+    """PostgreSQL accepts an index on arrays or composite values with points or polygons, and fails only when it compares them (Docs/SQL.md)."""
+    if difference.states != ("42704", None):
+        return False
+    refused = re.fullmatch(r'data type (?:\w+\.)?(\w+)(?:\[])? has no default operator class for access method "(?:btree|hash)"', difference.ours.message)
+    return bool(refused) and has_planar_values(difference, refused[1])
+
+
+def has_planar_values(difference, name):
+    """Returns whether a type is `point` or `polygon`, or is defined with one of them, perhaps through other types."""
+    names = [name]
+    for outer in names:
+        definitions = (step for step in difference.history if re.match(rf"(create|alter) (domain|type|table) (\w+\.)?{outer}\b", step))
+        names += set(re.findall(r"\b(?:point|polygon|y\d+)\b", " ".join(definitions))).difference(names)
+    return "point" in names or "polygon" in names
 
 
 @rule(Remedy.OMIT_STEP)
