@@ -100,10 +100,7 @@ struct RewriteReaction: CatalogReaction {
   /// Whether some of a table's rows will be neither in it nor below it after the exchange.
   private func losesRows(_ table: TableDescriptor) -> Bool {
     let outcomes: [RewriteOutcome] = ([table] + catalog.ancestors(of: table)).compactMap { $0.rewrite?.outcome }
-    if outcomes.contains(where: { $0.dropped.contains(table.oid) }) { return true }
-    // A source that is one of several destinations remains a leaf, and the others are beside it.
-    let destinations: [OID] = table.rewrite?.target?.destinations.map { $0.table.oid } ?? []
-    return destinations.count > 1 && destinations.contains(table.oid)
+    return outcomes.contains { $0.dropped.contains(table.oid) } || RewriteExchange.passesRowsToSibling(table)
   }
 
   /// A new foreign key changes the referenced table, so only the copies in new partitions get here. They are harmless.

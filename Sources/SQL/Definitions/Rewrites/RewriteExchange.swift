@@ -196,7 +196,7 @@ struct RewriteExchange {
   }
 
   /// Whether a source is only one of its destinations, as the default partition is in an isolation.
-  private static func passesRowsToSibling(_ source: TableDescriptor) -> Bool {
+  static func passesRowsToSibling(_ source: TableDescriptor) -> Bool {
     guard let destinations = source.rewrite?.target?.destinations, destinations.count > 1 else { return false }
     return destinations.contains { $0.table.oid == source.oid }
   }
