@@ -74,20 +74,22 @@ class Exchanges(unittest.TestCase):
 
     def test_the_exchange_waits_for_a_transaction_that_has_locked_a_row(self):
         table = self.create("locked")
+        # A job waits only for the partitions that it replaces. This key is in the group that is split.
+        key = 3
         for job in self.jobs(table):
             transaction = table.begin(READ_COMMITTED)
-            value = transaction.locking("update").get(1)
+            value = transaction.locking("update").get(key)
             self.resume(job, ", wait => false")
 
             def is_waiting():
                 return any(transaction.id in wait["blocked_by"] for wait in self.database.lock_waits())
 
             self.database.wait(is_waiting, "the exchange waits for the transaction")
-            transaction.put(1, value + 1)
+            transaction.put(key, value + 1)
             transaction.commit()
             state = f"select state from fs_rewrites where id = {job}"
             self.database.wait(lambda: self.admin.execute(state).fetchone() == ("done",), "the job ends")
-        self.assertEqual(table.get(1), len(STEPS))
+        self.assertEqual(table.get(key), len(STEPS))
 
     def test_a_refused_lock_does_not_hold_up_the_exchange(self):
         table = self.create("coveted")
