@@ -326,11 +326,11 @@ class RowAPI(Sessions):
         client.put(1, 1)
         return client
 
-    def assert_conflict(self, transaction, written, code="serialization-failure"):
+    def assert_conflict(self, transaction, written):
         with self.assertRaises(Problem) as caught:
             transaction.on(written.table).put(2, 2)
             transaction.commit()
-        self.assertEqual(caught.exception.code, code)
+        self.assertEqual(caught.exception.code, "serialization-failure")
 
     def test_a_transaction_of_the_row_api_notices_replaced_storage(self):
         written = self.table(typed=True)
@@ -349,7 +349,7 @@ class RowAPI(Sessions):
 
     def test_a_write_after_a_change_of_typed_storage_is_a_conflict(self):
         written = self.table()
-        for change, code in ("create index on {} (v)", "serialization-failure"), ("alter table {} add w int", "table-not-found"):
+        for change in "create index on {} (v)", "alter table {} add w int":
             for read in "table {}", "select from {} where k = 7":
                 typed = self.table(typed=True)
                 transaction = typed.begin()
@@ -357,7 +357,7 @@ class RowAPI(Sessions):
                 self.a.execute("begin isolation level serializable; " + read.format(typed.table))
                 self.b.execute(f"{change.format(typed.table)}; insert into {typed.table} values (7, 7)")
                 self.assertRaises(errors.SerializationFailure, self.a.execute, f"insert into {written.table} values (3, 3); commit")
-                self.assert_conflict(transaction, written, code)
+                self.assert_conflict(transaction, written)
 
     def test_a_transaction_of_the_row_api_maintains_a_new_index(self):
         transaction = self.table().begin("repeatable-read")
