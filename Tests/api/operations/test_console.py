@@ -244,6 +244,8 @@ class Pages(SignedIn):
         self.addCleanup(sql, "drop table apart")
         # A join with an empty table would not read the other one.
         sql("insert into apart values (1)")
+        # The page shows 50 statements at a time.
+        sql("select fs_reset_statement_statistics()")
         sql("select count(*) from apart, people")
         browser.open("shards", "Shards")
         wait_for_row("Shards", name=r"elsewhere \(group\)", tables="apart")
@@ -323,8 +325,9 @@ class Pages(SignedIn):
         browser.wait_until_loaded("Overview")
 
     def test_nodes_have_a_zone_and_free_space(self):
+        browser.open("nodes", "Nodes")
         for node in 1, 3:
-            wait_for_row("Nodes", node=f"n{node}", zone=f"hall{node}", free_disk=SIZE)
+            wait_for_row("Nodes", node=f"n{node}", zone=f"default/hall{node}", free_disk=SIZE)
 
     def test_partitions_are_shown_with_their_parent_and_their_groups_can_be_told_apart(self):
         sql("create table sales (id bigint primary key, note text)")
