@@ -298,6 +298,9 @@ class Data(CommandTest):
     def test_an_empty_list_has_no_header(self):
         self.assertEqual(self.fscluster("token", "--list").stdout, "No tokens.\n")
 
+    def test_the_list_of_tokens_says_which_ones_it_lacks(self):
+        self.assertRegex(self.fscluster("token", "--list").stderr, "signed with the CA key are not listed.*--online")
+
     def test_a_split_takes_the_values_of_its_key_in_either_form(self):
         self.create("cut", "a:int64", "b:text", key="a,b")
         if self.cluster.call("GET", "/v1/shards?table=cut").json["shards"][0].get("colocation"):

@@ -479,6 +479,7 @@ class Pages(SignedIn):
         sql("create role ursula login createdb connection limit 7 in role auditors")
         issued = cluster.call("POST", "/v1/tokens", {"user": "ursula"}).json
         browser.open("users", "Users")
+        browser.wait_for(".notice", "signed with the CA key are not listed")
         browser.press("/", "ursula")
         browser.wait(lambda: browser.texts("[aria-label=Roles] td") == ["ursula", "createdb", "auditors", "7"], "only ursula is listed")
         browser.paste("auditors")

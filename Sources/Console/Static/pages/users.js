@@ -5,7 +5,7 @@ import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
 import { confirmAndPerform } from "../ui/dialog.js";
 import { Table } from "../ui/table.js";
-import { card, loaded, segmented } from "../ui/widgets.js";
+import { card, loaded, notice, segmented } from "../ui/widgets.js";
 
 const roles = `select r.rolname::text as name, r.rolcanlogin as login, r.rolsuper as superuser, r.rolcreatedb as createdb,
     r.rolcreaterole as createrole, r.rolreplication as replication, r.rolbypassrls as bypassrls,
@@ -79,6 +79,10 @@ export function usersPage({ load }) {
         roleTable.view(rows.filter((role) => role.login === showsUsers)),
       ),
       card({ title: "Issued tokens", flush: true, actions: tokenTable.filterBox() }, tokenTable.view(tokens)),
+      notice(
+        "info",
+        "Tokens that were signed with the CA key are not listed. For a listed token, add --online to fscluster token --user.",
+      ),
     ]);
   return { view };
 }

@@ -90,6 +90,9 @@ struct Token: ParsableCommand {
     guard !json else { return Console.out(Console.json(["tokens": tokens])) }
     let rows = tokens.map { [$0.serial, $0.user, $0.issuer, $0.created, $0.expires] }
     Pretty.listing(["serial", "user", "issuer", "created", "expires"], rows, ifEmpty: "No tokens.").forEach(Console.out)
+    Console.note(
+      "Tokens that were signed with the CA key are not listed. For a listed token, add --online to `fscluster token --user`."
+    )
   }
 
   private func issue(_ user: String) throws(CommandError) {
