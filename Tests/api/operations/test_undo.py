@@ -223,7 +223,8 @@ class Restore(Case):
         self.fails("has no table late at that time", self.site, "restore", "--table", "late", "--as", "copy", "--to", point)
         self.fails("oldest retained time is", self.site, "restore", "--table", "early", "--as", "copy", "--to", "-1 hour")
         self.fails("in the future", self.site, "restore", "--table", "early", "--as", "copy", "--to", "2999-01-01T00:00:00Z")
-        self.fails("--table and --to", self.site, "restore", "--table", "early")
+        self.fails("needs --to, also for a dropped table", self.site, "restore", "--table", "early")
+        self.fails("--table and --to", self.site, "restore", "--to", point)
         self.site.sql.execute("create role reader login; grant fs_history to reader")
         call = {"step": "hold", "id": 1, "marker": "m", "source": {"database": "d"}, "target": {"database": "d"}, "past": {"point": f"@{point}"}}
         self.assertEqual(self.site.cluster.call("POST", "/v1/restore", call, token=self.site.cluster.make_token("reader")).status, 403)

@@ -9,11 +9,13 @@ struct RestoreCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "restore", abstract: "Restore everything, or one database, schema or table, into a running cluster.",
     discussion: """
-      The restored objects must not exist. Without --to, a dropped object is restored as it was just before the drop. An \
+      The restored objects must not exist.
+
+      With a location and no --to, a dropped object is restored as it was just before the drop. An \
       interrupted restore is resumed by the same command. See Docs/Operating/Backup.md.
 
-      Without a location, a table is restored from the cluster's own history of the last minutes. --to can then be an \
-      interval, such as '-5 minutes'. See Docs/Operating/Undo.md.
+      Without a location, a table is restored from the cluster's own history of the last minutes. --to is then required, \
+      also for a dropped table, and can be an interval, such as '-5 minutes'. See Docs/Operating/Undo.md.
 
       Example: fscluster restore /srv/backups --table orders --as orders_before --to 2027-01-05T09:30:00Z
       """)
@@ -41,8 +43,13 @@ struct RestoreCommand: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func validate() throws {
-    if location == nil, table == nil || point.to == nil && !abandon {
+    if location == nil, table == nil {
       throw ValidationError("Name the location of the backups, or pass --table and --to to restore from the history.")
+    }
+    if location == nil, point.to == nil, !abandon {
+      throw ValidationError(
+        "A restore from the history needs --to, also for a dropped table. Pass a point at which the table existed, such as "
+          + "--to '-5 minutes', or name the location of the backups.")
     }
     if newName != nil, object == nil { throw ValidationError("--as requires --table, --schema or --database.") }
     if intoSchema != nil, table == nil { throw ValidationError("--into-schema requires --table.") }
@@ -108,7 +115,8 @@ struct RestoreCommand: ParsableCommand {
 struct BackupPointOptions: ParsableArguments {
   @Option(
     parsing: .unconditional,
-    help: ArgumentHelp("An RFC 3339 time, or a timestamp (default: the latest point).", valueName: "point"))
+    help: ArgumentHelp(
+      "A time with its zone, or a timestamp (default for backups: the latest point).", valueName: "point"))
   var to: String?
 
   func target() throws(CommandError) -> RestoreTarget {
