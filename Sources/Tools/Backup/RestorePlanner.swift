@@ -1,4 +1,3 @@
-import FSEncoding
 import FSSchema
 
 /// The point to restore, as the operator names it.
@@ -7,17 +6,6 @@ package enum RestoreTarget: Equatable, CustomStringConvertible {
   case timestamp(UInt64)
   /// Microseconds since 1970.
   case time(Int64)
-
-  /// Parses a timestamp or an RFC 3339 time.
-  package init?(_ text: String) {
-    if let timestamp = UInt64(text) {
-      self = .timestamp(timestamp)
-    } else if let time = withText(text, { try? DateTime.parse($0) }) {
-      self = .time(time.microseconds)
-    } else {
-      return nil
-    }
-  }
 
   package var description: String {
     switch self {

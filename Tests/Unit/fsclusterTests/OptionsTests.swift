@@ -3,6 +3,7 @@ import FileStoreClient
 import Testing
 
 @testable import FSAdmin
+@testable import FSBackup
 @testable import fscluster
 
 @Suite struct ConnectionOptionsTests {
@@ -75,6 +76,27 @@ import Testing
     for line in lines {
       #expect(throws: Never.self, "\(line)") { try Fscluster.parseAsRoot(line.split(separator: " ").map(String.init)) }
     }
+  }
+
+  @Test(arguments: [
+    "2027-01-09T03:16:36.647219Z", "2027-01-09 03:16:36.647219+00", "2027-01-09 08:46:36.647219+05:30",
+    "2027-01-09 03:16:36.647219 UTC",
+  ])
+  func aTimeIsAcceptedAsItIsPrinted(text: String) throws {
+    let target = try BackupPointOptions.parse(["--to", text]).target()
+    #expect(target.description == "2027-01-09T03:16:36.647219Z")
+  }
+
+  @Test(arguments: ["73400324", "@73400324"])
+  func aTimestampIsAcceptedAsItIsPrinted(text: String) throws {
+    let target = try BackupPointOptions.parse(["--to", text]).target()
+    #expect(target == RestoreTarget.timestamp(73_400_324))
+  }
+
+  @Test(arguments: ["2027-01-09 03:16:36", "2027-01-09", "2027-01-09T03:16:36.6472191Z", "@", "yesterday"])
+  func aPointIsNeverGuessed(text: String) throws {
+    let options = try BackupPointOptions.parse(["--to", text])
+    #expect(throws: CommandError.self) { try options.target() }
   }
 
   @Test func durationsRequireUnits() {

@@ -223,6 +223,7 @@ class Restore(Case):
         self.fails("has no table late at that time", self.site, "restore", "--table", "late", "--as", "copy", "--to", point)
         self.fails("oldest retained time is", self.site, "restore", "--table", "early", "--as", "copy", "--to", "-1 hour")
         self.fails("in the future", self.site, "restore", "--table", "early", "--as", "copy", "--to", "2999-01-01T00:00:00Z")
+        self.fails("in the future", self.site, "restore", "--table", "early", "--as", "copy", "--to", "2999-01-01 00:00:00.647219+00")
         self.fails("needs --to, also for a dropped table", self.site, "restore", "--table", "early")
         self.fails("--table and --to", self.site, "restore", "--to", point)
         self.site.sql.execute("create role reader login; grant fs_history to reader")

@@ -242,6 +242,7 @@ class AuditCommands(SecurityTest):
         self.assertEqual([one["action"] for one in self.records("--event", "schema-change", env=auditor)], ["CREATE TABLE"])
         self.assertEqual({one["user"] for one in self.records("--user", "eve", "--since", "1h")}, {"eve"})
         self.assertEqual(self.records("--since", "2999-01-01T00:00:00Z"), [])
+        self.assertEqual(self.records("--since", "2999-01-01 00:00:00+00"), [])
         listed = self.fscluster("audit").stdout
         self.assertIn('CREATE ROLE "eve"', listed)
         self.assertNotIn("SCRAM", listed)

@@ -52,6 +52,18 @@ struct TimeText {
   }
 }
 
+extension DateTime {
+  /// Reads a time in RFC 3339, or as SQL prints it, such as `2027-01-05 09:30:00.5+00`. Returns nil if the text has no zone, or is
+  /// more precise than a microsecond.
+  package init?(zonedText: String) {
+    let parsed: TimeText? = Array(zonedText.utf8).withBytes { TimeText($0) }
+    guard let time = parsed, !time.isTruncated, let offset = time.offsetSeconds,
+      let instant = time.instant(offset: offset)
+    else { return nil }
+    self = instant
+  }
+}
+
 private struct Cursor {
   let text: Bytes
   var index = 0

@@ -1,6 +1,8 @@
 import ArgumentParser
 import FSAdmin
 import FSBackup
+import FSImport
+import FSSchema
 
 import struct FSAPI.RestoreCall
 
@@ -120,11 +122,15 @@ struct BackupPointOptions: ParsableArguments {
   var to: String?
 
   func target() throws(CommandError) -> RestoreTarget {
-    guard let target = to.map(RestoreTarget.init) ?? .latest else {
+    guard let to else { return .latest }
+    // SQL writes a timestamp with an `@`.
+    if let timestamp = UInt64(to.dropFirst(to.hasPrefix("@") ? 1 : 0)) { return .timestamp(timestamp) }
+    guard let time = DateTime(zonedText: to) else {
       throw .usage(
-        "--to must be a time with an offset and at most six decimals, such as 2027-01-05T09:30:00Z, or a timestamp")
+        "--to must be a time with its zone and at most six decimals, or a timestamp",
+        next: "Use 2027-01-05T09:30:00Z, '2027-01-05 09:30:00+00' or 73400324. Append UTC to a time from the console.")
     }
-    return target
+    return .time(time.microseconds)
   }
 
   /// Returns the point as a value of `filestore.as_of`. The server reads an interval, so that it counts from the cluster's time.

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FSAdmin
+import FSImport
 import FSRing
 import FSSchema
 import FoundationEssentials
@@ -37,7 +38,7 @@ struct AuditCommand: ParsableCommand {
       }
     }
 
-    @Option(help: ArgumentHelp("Only records from this time on: RFC 3339, or an age such as 12h.", valueName: "time"))
+    @Option(help: ArgumentHelp("Only records since a time with its zone, or an age such as 12h.", valueName: "time"))
     var since: String?
     @Option(help: ArgumentHelp("Only this user's records.", valueName: "name")) var user: String?
     @Option(help: "Only records of this kind.") var event: Event?
@@ -74,8 +75,11 @@ struct AuditCommand: ParsableCommand {
       if let age = Lifetime.seconds(text) {
         return DateTime(microseconds: DateTime.now.microseconds - Int64(age) * 1_000_000)
       }
-      guard let time = DateTime(text: text) else {
-        throw .usage("`\(text)` is not a valid time", next: "Use 2026-01-31T12:00:00Z, or an age such as 90m or 7d.")
+      guard let time = DateTime(zonedText: text) else {
+        throw .usage(
+          "`\(text)` is not a time with its zone",
+          next: "Use 2027-01-05T09:30:00Z, '2027-01-05 09:30:00+00' or an age such as 90m or 7d. "
+            + "Append UTC to a time from the console.")
       }
       return time
     }
