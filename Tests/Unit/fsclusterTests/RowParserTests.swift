@@ -100,6 +100,14 @@ func makeTable(_ columns: String...) throws -> Table {
     _ = try parser(table, .csv, header: ["K", "ab", "a_b"])
   }
 
+  @Test(arguments: [("v", "never generates a primary key", "\\copy"), ("k", "is not nullable", "a default")])
+  func aMissingColumnIsExplained(present: String, reason: String, remedy: String) throws {
+    let table = try makeTable("k:int64", "v:text")
+    let error = #expect(throws: CommandError.self) { try parser(table, .csv, header: [present]) }
+    #expect(error?.message.hasSuffix(reason) == true)
+    #expect(error?.next?.contains(remedy) == true)
+  }
+
   /// Selecting a zone changes the environment of the process, so Tests/api/operations/test_import.py tests the offsets.
   @Test func onlyZoneFilesAreNamedZones() {
     for name in ["Europe/Berlin", "America/Argentina/Salta", "Etc/GMT+2"] { #expect(ProcessTimeZone.exists(name)) }

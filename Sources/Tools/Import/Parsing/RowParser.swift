@@ -30,6 +30,8 @@ package struct RowParser {
 
   /// Bounds the memory for spellings of names in JSON rows.
   private static let aliasesMax = 4096
+  /// Each row is a put, which replaces the row with its key. That makes an import safe to repeat.
+  private static let keyRule = "an import never generates a primary key"
 
   package let table: Table
   /// Messages for the user, for the caller to print and remove. Each kind appears once per column.
@@ -86,9 +88,15 @@ package struct RowParser {
       }
       aliasColumns.append(column)
     }
-    if let missing = required.first(where: { !aliasColumns.contains($0) }) {
-      throw .usage("the file does not have the column `\(names[missing])`, which is not nullable", next: hint)
+    guard let missing = required.first(where: { !aliasColumns.contains($0) }) else { return }
+    let subject = "the file does not have the column `\(names[missing])`"
+    guard targets[missing].keyPosition != nil else {
+      throw .usage(subject + ", which is not nullable", next: "Add it to the file, or give the column a default.")
     }
+    throw .usage(
+      subject + ", and " + Self.keyRule,
+      next: "Add it to the file. To have a serial or another default generate the keys, use psql instead: "
+        + "\\copy TABLE (COLUMNS) from FILE csv header")
   }
 
   private mutating func match(_ name: String) -> Int? {
@@ -159,7 +167,10 @@ package struct RowParser {
       }
     }
     if let invalid { throw RowError(invalid.rejection.detail) }
-    for column in required where seenInRow[column] != rowNumber { throw RowError("column \(names[column]) is missing") }
+    for column in required where seenInRow[column] != rowNumber {
+      let reason = targets[column].keyPosition == nil ? "" : ", and " + Self.keyRule
+      throw RowError("column \(names[column]) is missing" + reason)
+    }
   }
 
   private mutating func column(named name: Bytes, guess: inout Int) throws(RowError) -> Int {
