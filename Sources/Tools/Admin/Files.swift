@@ -23,6 +23,12 @@ package enum Files {
     }
   }
 
+  /// Throws a usage error if this user may not read `path`, or may not search a directory above it. A missing file passes.
+  package static func checkPermission(toRead path: String) throws(CommandError) {
+    guard access(path, R_OK) != 0, errno == EACCES else { return }
+    throw .usage("cannot read \(path): permission denied", next: "Run the command as the user who owns the directory.")
+  }
+
   /// Reads until the end of the file or an error.
   package static func readToEnd(_ descriptor: Int32) -> [UInt8] {
     var bytes: [UInt8] = []

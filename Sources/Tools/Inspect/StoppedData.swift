@@ -44,6 +44,7 @@ package final class StoppedData {
     (self.path, self.lane) = (path, lane)
     let location = VolumeLocation(data: path)
     guard location.isInDirectory || location.isOnDevice else {
+      try Files.checkPermission(toRead: path)
       throw .usage("\(path) is not a node's data directory", next: "It must contain lane-0/pages (DIR/n1/data).")
     }
     versions = PeerMemory(file: Array(FileManager.default.contents(atPath: path + "/peers") ?? Data())).versions

@@ -72,6 +72,20 @@ class Init(CommandTest):
         self.assertEqual(created["nodes"], {f"n{n}": f"127.0.0.1:710{n}" for n in (1, 2, 3)})
         self.assertEqual(self.settings("n2")["memory"], "1GiB")
 
+    def test_a_forbidden_directory_is_not_reported_as_missing(self):
+        self.fscluster("init")
+        self.place.chmod(0o755)
+        (self.place / "filestore").chmod(0)
+        self.addCleanup((self.place / "filestore").chmod, 0o700)
+        # The user nobody may be unable to reach the program by its path.
+        with open(FSCLUSTER, "rb") as program:
+            for arguments in ("status",), ("status", "--directory", "filestore"), ("start",), ("verify", "--data", "filestore/n1/data"):
+                done = subprocess.run(
+                    [FSCLUSTER, *arguments], executable=f"/proc/self/fd/{program.fileno()}", pass_fds=[program.fileno()],
+                    user="nobody" if os.getuid() == 0 else None, cwd=self.place, env=ENVIRONMENT, capture_output=True, text=True, timeout=180)
+                self.assertEqual(done.returncode, 2, done.stderr)
+                self.assertIn("permission denied", done.stderr)
+
     def test_only_nodes_that_share_a_host_get_memory_and_cores_settings(self):
         created = self.init("a:1", "b:1", "b:2", "localhost:1", "[::1]:2")
         self.assertEqual(created.stderr, "")

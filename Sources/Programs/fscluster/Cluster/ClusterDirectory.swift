@@ -27,6 +27,7 @@ struct ClusterDirectory {
     self.path = url.path
     let description = url.appendingPathComponent("cluster.yaml")
     guard let text = try? String(contentsOf: description, encoding: .utf8) else {
+      try Files.checkPermission(toRead: path + "/cluster.yaml")
       throw .usage(
         "no cluster found in \(path)",
         next: "Create one with `fscluster init`, or specify its directory with --directory or FS_DIRECTORY.")

@@ -35,6 +35,7 @@ struct ClusterEnvironment {
   func findDirectory() throws(CommandError) -> ClusterDirectory? {
     let path = directory ?? ClusterDirectory.standard
     guard endpoints == nil else { return (try? ClusterDirectory(path)).flatMap { matchesEndpoints($0) ? $0 : nil } }
+    if FileManager.default.fileExists(atPath: path) { try Files.checkPermission(toRead: path + "/cluster.yaml") }
     guard directory != nil || FileManager.default.fileExists(atPath: path + "/cluster.yaml") else { return nil }
     return try ClusterDirectory(path)
   }
