@@ -339,6 +339,11 @@ class Commands(Case):
         plan = json.loads(self.fscluster("distribute", table, "--by", "tenant", "--dry-run", "--json"))
         self.assertEqual((plan["tables"], plan["obstacles"]), ([f"public.{table}"], []))
 
+    def test_a_missing_table_exits_with_4(self):
+        for arguments in (("rewrite", "nosuch"), ("distribute", "nosuch", "--by", "x"), ("undistribute", "nosuch"), ("split-group", "nosuch", 0),
+                          ("isolate", "nosuch", 1), ("rewrite", "nosuch.t", "--dry-run"), ("rewrite", "t", "--database", "nosuch")):
+            self.assertIn("nosuch", self.fscluster(*arguments, status=4))
+
     def test_a_failure_is_printed_in_sentences(self):
         self.sql.execute("create table narrow (id int primary key, note text); insert into narrow values (1, 'abc')")
         self.assertIn("varying(2). The existing row (id)=(1)", self.fscluster("rewrite", "narrow", "ALTER note TYPE varchar(2)", status=1))

@@ -18,6 +18,19 @@ struct TokenInfo: Codable, Equatable {
   var serial, user, issuer, created, expires: String
 }
 
+extension CommandError.Outcome {
+  /// The outcome of a command whose own statement has failed.
+  init(sqlState: String) {
+    switch sqlState {
+    // An undefined object, table, schema or database.
+    case "42704", "42P01", "3F000", "3D000": self = .notFound
+    // A duplicate object.
+    case "42710": self = .conditionFailed
+    default: self = .failed
+    }
+  }
+}
+
 extension ClientResponse {
   /// Sends one of fscluster's own statements. Under the system authority, no other role's code runs with the caller's rights.
   static func toSQL(
@@ -51,11 +64,8 @@ extension Cluster {
     }
     guard let problem = response.problem else { return response.body }
     guard let state = problem.sqlState, problem.retry != .unknown else { throw Cluster.error(problem) }
-    var error = CommandError.failed("the statement failed (SQLSTATE \(state))", next: problem.detail)
-    // An undefined object, table, schema or database, and a duplicate object.
-    if ["42704", "42P01", "3F000", "3D000"].contains(state) { error.outcome = .notFound }
-    if state == "42710" { error.outcome = .conditionFailed }
-    throw error
+    throw CommandError(
+      outcome: .init(sqlState: state), message: "the statement failed (SQLSTATE \(state))", next: problem.detail)
   }
 
   /// Runs a query, and decodes each row as an object whose keys are the column names.

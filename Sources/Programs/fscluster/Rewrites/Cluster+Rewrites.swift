@@ -52,7 +52,9 @@ extension Cluster {
     if let problem = response.problem {
       guard let state = problem.sqlState else { throw Cluster.error(problem) }
       let advice = problem.retry == .unknown ? " The job may have started: see `fscluster jobs`." : ""
-      throw .failed("cannot start the job (SQLSTATE \(state))", next: problem.detail + advice)
+      throw CommandError(
+        outcome: .init(sqlState: state), message: "cannot start the job (SQLSTATE \(state))",
+        next: problem.detail + advice)
     }
     guard let row = try? FileStore.SQLResult(json: response.body).rows(as: Row.self).first else {
       throw .failed("cannot parse the result of \(procedure)", next: "The server may be running a different version.")
