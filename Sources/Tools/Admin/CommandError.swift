@@ -43,6 +43,16 @@ package struct CommandError: Error, Equatable {
   package var text: String {
     guard !message.isEmpty else { return "" }
     guard let next else { return "fscluster: \(message)\n" }
-    return "fscluster: \(message)\n           \(next)\n"
+    var hint = next
+    for (path, command) in Self.listingCommands {
+      hint = hint.replacing("GET /v1/\(path) lists", with: "`fscluster \(command)` lists")
+    }
+    return "fscluster: \(message)\n           \(hint)\n"
   }
+
+  /// The commands that take the place of the API calls in the server's hints.
+  private static let listingCommands: [(path: String, command: String)] = [
+    ("bookmarks", "bookmarks"), ("jobs", "jobs"), ("nodes", "members"), ("shards", "shards"),
+    ("snapshots", "snapshots"), ("tables", "tables"), ("tokens", "token --list"),
+  ]
 }

@@ -118,6 +118,11 @@ import Testing
     #expect(Pretty.seconds(75) == "1 min 15 s")
   }
 
+  @Test func aHintOfTheServerNamesACommand() {
+    let error = CommandError.failed("not found", next: "There is no table t. GET /v1/tables lists the tables.")
+    #expect(error.text.hasSuffix("There is no table t. `fscluster tables` lists the tables.\n"))
+  }
+
   @Test func tablesAreAligned() {
     #expect(Pretty.table([["a", "bb"], ["ccc", "1"]], right: [1]) == ["a    bb", "ccc   1"])
   }

@@ -76,7 +76,8 @@ class ClusterSettings(SettingsCase):
         self.start({})
         cluster = self.cluster
         for words, *wrong in (("100ms to 2s", "election-timeout", "10ms"), ("1 to 9", "replicas", "0"), ("`on` or `off`", "balance", "1"),
-                              ("each node's configuration", "memory", "1GiB"), ("not a cluster setting", "../x", "1")):
+                              ("each node's configuration", "memory", "1GiB"), ("not a cluster setting", "../x", "1"),
+                              ("Did you mean `history-retention`? `fscluster settings` lists", "history-retension", "1h")):
             self.assertIn(words, self.fscluster("settings", "set", *wrong, code=2))
         self.assertNotIn("cluster", {entry["source"] for entry in json.loads(self.fscluster("settings", "--json"))})
 

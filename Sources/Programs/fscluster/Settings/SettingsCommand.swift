@@ -1,5 +1,7 @@
 import ArgumentParser
 import FSAdmin
+import FSEncoding
+import FSTables
 import FileStoreClient
 
 /// `fscluster settings`: shows and changes the cluster settings.
@@ -52,7 +54,7 @@ struct SettingsCommand: ParsableCommand {
     func run() throws(CommandError) {
       let body = Array(Console.json(["value": value]).utf8)
       let request = ClientRequest(.put, try SettingList.path(of: name), body: body, isSafeToRetry: true)
-      try SettingList.fetch(request, connection).show(name, asJSON: json)
+      try SettingList.fetch(request, connection, changing: name).show(name, asJSON: json)
     }
   }
 
@@ -66,7 +68,7 @@ struct SettingsCommand: ParsableCommand {
 
     func run() throws(CommandError) {
       let request = ClientRequest(.delete, try SettingList.path(of: name), isSafeToRetry: true)
-      try SettingList.fetch(request, connection).show(name, asJSON: json)
+      try SettingList.fetch(request, connection, changing: name).show(name, asJSON: json)
     }
   }
 }
@@ -101,9 +103,12 @@ struct SettingList: Decodable {
     return path + "/" + name
   }
 
-  static func fetch(_ request: ClientRequest, _ connection: ConnectionOptions) throws(CommandError) -> SettingList {
+  static func fetch(_ request: ClientRequest, _ connection: ConnectionOptions, changing name: String? = nil)
+    throws(CommandError) -> SettingList
+  {
     let response = try Cluster(connection.clientConfiguration()).response(to: request)
     guard let problem = response.problem else { return try Cluster.decode(Self.self, response.body, of: path) }
+    if problem.status == 404, let name, ClusterSetting(name: name) == nil { throw unknown(name) }
     guard problem.status == 400 || problem.status == 404 else { throw Cluster.error(problem) }
     throw .usage("the cluster rejected the request (\(problem.code))", next: problem.detail)
   }
@@ -119,7 +124,12 @@ struct SettingList: Decodable {
   }
 
   private static func unknown(_ name: String) -> CommandError {
-    .usage("`\(Pretty.printable(name))` is not a cluster setting", next: "`fscluster settings` lists them.")
+    let message = "`\(Pretty.printable(name))` is not a cluster setting"
+    let list = "`fscluster settings` lists the cluster settings."
+    guard let meant = ClusterSetting.allCases.first(where: { editDistance(from: $0.name, to: name) <= 2 }) else {
+      return .usage(message, next: "\(list) Set any other in each node's configuration, and restart the node.")
+    }
+    return .usage(message, next: "Did you mean `\(meant.name)`? \(list)")
   }
 }
 
