@@ -432,6 +432,7 @@ class Pages(SignedIn):
         browser.tab_to("dialog button", "Cancel job")
         browser.press(Keys.ENTER)
         wait_for_row("Rewrites", job=f"filestore/{job}", state="Cancelled", started=TIME)
+        self.assertEqual(browser.texts(".card h2"), ["Rewrites", "Running shard jobs", "Finished shard jobs"])
         cluster.run_fscluster("sql", "-c", "drop table rewritten")
 
     def test_a_job_is_cancelled_only_after_confirmation(self):

@@ -124,7 +124,7 @@ export function jobsPage({ load }) {
   const running = new Table({
     ...shared,
     label: "Running jobs",
-    empty: "No jobs are running.",
+    empty: "No shard job, such as a split, a move or a drain, is running.",
     columns: [
       ...columns,
       timeColumn("Started", "started_at"),
@@ -135,16 +135,16 @@ export function jobsPage({ load }) {
   const finished = new Table({
     ...shared,
     label: "Finished jobs",
-    empty: "No job has finished yet.",
+    empty: "No shard job has finished yet.",
     columns: [...columns, timeColumn("Finished", "finished_at"), durationColumn],
     pageSize: 20,
   });
   const view = () =>
     loaded([jobs, events], (current, past) => [
       balanceNotice(current),
-      card({ title: "Running", flush: true }, running.view(current.jobs)),
       rewrites(),
-      card({ title: "Finished", flush: true, actions: finished.filterBox() }, finished.view(past.events)),
+      card({ title: "Running shard jobs", flush: true }, running.view(current.jobs)),
+      card({ title: "Finished shard jobs", flush: true, actions: finished.filterBox() }, finished.view(past.events)),
     ]);
   return { view };
 }
