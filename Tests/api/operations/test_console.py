@@ -248,7 +248,7 @@ class Pages(SignedIn):
         sql("select fs_reset_statement_statistics()")
         sql("select count(*) from apart, people")
         browser.open("shards", "Shards")
-        wait_for_row("Shards", name=r"elsewhere \(group\)", tables="apart")
+        wait_for_row("Shards", name=r"elsewhere \(group\)", tables="apart", stored_entries=".+")
         browser.open("statements", "Statements")
         browser.wait_for("th:nth-child(5)", "Across groups")
         browser.wait_for("td", "apart, people")

@@ -11,6 +11,14 @@ import { badge, card, figures, link, loaded, muted, notice, route, segmented } f
 
 const tilesMax = 400;
 
+/** For a shard or a replica. */
+const entriesColumn = {
+  title: "Stored entries",
+  hint: "Rows, index entries and chunks of large values, including those of dropped or replaced tables that are still retained",
+  value: (one) => one.rows,
+  format: format.integer,
+};
+
 export function shardTable() {
   const replicas = (shard) =>
     shard.replicas.map(({ node, role }) => h("span.chip", { class: role === "down" && "bad", title: role }, node));
@@ -27,7 +35,7 @@ export function shardTable() {
       { title: "State", value: (shard) => shardState(shard).label, cell: (shard) => badge(shardState(shard)) },
       { title: "Leader", value: (shard) => shard.leader },
       { title: "Replicas", cell: replicas },
-      { title: "Rows", value: (shard) => shard.rows, format: format.integer },
+      entriesColumn,
       { title: "Size", value: (shard) => shard.bytes, format: format.bytes },
       { title: "Load", value: (shard) => shard.load, format: format.rate },
     ],
@@ -164,7 +172,7 @@ function shardDetails(id, load) {
       { title: "Last index", value: (one) => one.last_index, format: format.integer },
       { title: "Committed", value: (one) => one.commit_index, format: format.integer },
       { title: "Applied", value: (one) => one.applied_index, format: format.integer },
-      { title: "Rows", value: (one) => one.rows, format: format.integer },
+      entriesColumn,
     ],
   });
   return (shards) => {

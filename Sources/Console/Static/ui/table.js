@@ -17,7 +17,8 @@ export class Table {
 
   /**
    * Each column has a `title`, and `value(row)` for sorting and filtering. Its cells show `cell(row)`, `format(value)`
-   * or the value. A column with `format` is numeric. `key(row)` identifies a row, and `sortBy` is a column's title.
+   * or the value. A column with `format` is numeric, and a `hint` explains the title. `key(row)` identifies a row, and
+   * `sortBy` is a column's title.
    */
   constructor({ label, columns, key, empty, sortBy = null, descending = false, pageSize = 50 }) {
     Object.assign(this, { label, columns, key, empty, sortBy, descending, pageSize });
@@ -80,6 +81,7 @@ export class Table {
       "th",
       {
         scope: "col",
+        title: column.hint,
         class: column.format && "numeric",
         "aria-sort": isSorted && (this.descending ? "descending" : "ascending"),
       },

@@ -182,7 +182,7 @@ struct StatusReport {
         rowsByShard[replica.shard, default: []].append(row)
       }
     }
-    var table = [["shard", "table", "node", "role", "term", "applied", "state hash", "rows"]]
+    var table = [["shard", "table", "node", "role", "term", "applied", "state hash", "entries"]]
     for shard in rowsByShard.keys.sorted() { table.append(contentsOf: rowsByShard[shard, default: []]) }
     return table.count > 1 ? Pretty.table(table, right: [0, 4, 5, 7]) : []
   }

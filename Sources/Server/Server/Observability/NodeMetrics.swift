@@ -212,7 +212,7 @@ struct NodeMetrics {
     page.gauge("raft_last_index", "Index of the last entry in the log.", by: each(\.lastIndex.rawValue))
     page.gauge(
       "raft_held_by_all_index", "Index of the last entry replicated to every member.", by: each(\.heldByAll.rawValue))
-    page.gauge("rows", "Rows in the replica.", by: each(\.rows))
+    page.gauge("rows", "Stored rows and index entries in the replica.", by: each(\.rows))
     page.gauge("log_bytes", "Bytes of live log segments.", node.logBytes)
     page.gauge("log_bytes_max", "Size limit of the log.", node.logBytesMax)
     let statistics = node.statistics
