@@ -327,7 +327,7 @@ class Pages(SignedIn):
     def test_nodes_have_a_zone_and_free_space(self):
         browser.open("nodes", "Nodes")
         for node in 1, 3:
-            wait_for_row("Nodes", node=f"n{node}", zone=f"default/hall{node}", free_disk=SIZE)
+            wait_for_row("Nodes", node=f"n{node}", zone=f"hall{node}", free_disk=SIZE)
 
     def test_partitions_are_shown_with_their_parent_and_their_groups_can_be_told_apart(self):
         sql("create table sales (id bigint primary key, note text)")

@@ -19,7 +19,7 @@ function stateBadge({ state, member }) {
 const countReplicas = (node, matches) => (node.state === "down" ? null : node.replicas.filter(matches).length);
 const isLeader = (replica) => replica.role === "leader";
 
-const zoneOf = ({ datacenter, zone }) => (datacenter ? `${datacenter}/${zone}` : zone);
+const zoneOf = ({ datacenter, zone }) => (datacenter && datacenter !== "default" ? `${datacenter}/${zone}` : zone);
 
 function memoryMeter({ memory }) {
   return memory && meter(memory.resident_bytes / memory.budget_bytes, format.bytes(memory.resident_bytes));
