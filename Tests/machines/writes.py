@@ -22,7 +22,14 @@ def connect(first_host=0):
     hosts = options["host"].split(",")
     options["host"] = ",".join(hosts[first_host:] + hosts[:first_host])
     options["sslrootcert"] = str(HOME / options["sslrootcert"])
-    return psycopg.connect(**options, password=(HOME / "app.token").read_text().strip(), autocommit=True)
+    options["password"] = (HOME / "app.token").read_text().strip()
+    # Debian's psycopg.connect never gets past a silent host (findings/psycopg-stops-at-silent-host.sh), so libpq has to connect by itself.
+    handle = psycopg.pq.PGconn.connect(psycopg.conninfo.make_conninfo(**options).encode())
+    if handle.status != psycopg.pq.ConnStatus.OK:
+        raise psycopg.OperationalError(psycopg.pq.error_message(handle))
+    connection = psycopg.Connection(handle)
+    connection.autocommit = True
+    return connection
 
 
 def value_of(key):
