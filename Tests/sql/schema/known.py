@@ -74,14 +74,6 @@ def persistence_changes_despite_pending_triggers(difference):
 
 
 @rule(Remedy.OMIT_STEP)
-def trigger_that_changes_a_row_of_a_cascade(difference):
-    """If a BEFORE DELETE trigger updates a row that a foreign key's cascade is about to delete, FileStore fails where PostgreSQL can continue."""
-    if difference.states != ("27000", None) or not difference.step_has("^delete") or not difference.history_has("on delete cascade"):
-        return False
-    return difference.history_has(r"trigger \w+ before .*delete .*for each row .*tf\d") and difference.history_has("returns trigger .* then update ")
-
-
-@rule(Remedy.OMIT_STEP)
 def cascade_precedes_the_check_of_an_older_key(difference):
     """Of two foreign keys on the same columns, the one that cascades can act first. PostgreSQL takes them in the order of their creation."""
     name = difference.states == (None, "23503") and re.match(r'update or delete .* constraint "(\w+)"', difference.theirs.message)

@@ -50,6 +50,8 @@ package final class Reference {
   private static let statementsMax = 256
   private static let pendingParentsMax = 32
   private static let cachedParentsMax = 256
+  /// The values for which one search decides whether any needs a statement of its own.
+  private static let searchedValuesMax = 64
 
   package init(_ key: ForeignKeyDescriptor, of child: TableDescriptor, _ session: SessionState) throws {
     guard let parent = session.transaction.catalog.table(key.parent),
@@ -356,7 +358,7 @@ package final class Reference {
   }
 
   /// Applies the action for values that were removed from the referenced table, or checks that nothing refers to them. One
-  /// statement covers all values, so a referencing table without a suitable index is read once.
+  /// statement usually covers all values, so a referencing table without a suitable index is read once.
   private func handleRemoval(of list: [[Datum]], isDeleted: Bool, replacements: [[Datum]]) throws {
     session.charge(work: 16 * list.count)
     // An action needs privileges of the table's owner, not of the client.
@@ -408,15 +410,34 @@ package final class Reference {
   }
 
   /// Deletes or updates the rows that refer to some values. A cascading update has one replacement for each.
+  ///
+  /// PostgreSQL runs one statement for each value, which sees what the earlier ones have done. That matters only if a BEFORE trigger
+  /// or a volatile function can change the rows of a later value, and only then does each value get its own statement here. The values
+  /// are in the order in which their rows were written, so a key has been vacated before it becomes a replacement.
   private func change(_ purpose: ChildStatement.Purpose, _ list: [[Datum]], replacements: [[Datum]] = []) throws {
     let template = try template(for: purpose)
-    var rows: [[Datum]] = []
-    for position in list.indices {
-      for arguments in try template.arguments(for: list[position], session.statement) {
-        rows.append(replacements.isEmpty ? arguments : arguments + replacements[position])
+    func act(on positions: Range<Int>) throws {
+      var rows: [[Datum]] = []
+      for position in positions {
+        for arguments in try template.arguments(for: list[position], session.statement) {
+          rows.append(replacements.isEmpty ? arguments : arguments + replacements[position])
+        }
       }
+      try session.transaction.triggers.runAction { _ = try run(template, rows: rows) }
     }
-    try session.transaction.triggers.runAction { _ = try run(template, rows: rows) }
+    guard list.count > 1, try callsVolatileRoutine(template) else { return try act(on: list.indices) }
+    // The statement triggers fire even if no row refers to any value.
+    try act(on: 0..<1)
+    for start in stride(from: 1, to: list.count, by: Self.searchedValuesMax) {
+      let part: Range<Int> = start..<min(start + Self.searchedValuesMax, list.count)
+      guard try find(.find(.parent), Array(list[part])) != nil else { continue }
+      for position in part { try act(on: position..<(position + 1)) }
+    }
+  }
+
+  private func callsVolatileRoutine(_ template: ChildStatement) throws -> Bool {
+    let statement = try statement(template.text, template.parameterTypes)
+    return try withPlan(of: statement) { (plan: StatementPlan) -> Bool in plan.routineCalls.includeVolatile }
   }
 
   private func template(for purpose: ChildStatement.Purpose) throws -> ChildStatement {
@@ -427,28 +448,34 @@ package final class Reference {
     return template
   }
 
-  /// Runs a statement that sees everything that has committed, and has the rights of the referencing table's owner.
+  /// Returns the statement's first row, if it has any.
   private func run(_ template: ChildStatement, rows: [[Datum]]) throws -> Batch? {
     let statement = try statement(template.text, template.parameterTypes)
     let parameters = try template.parameters(for: rows)
+    return try withPlan(of: statement) { (plan: StatementPlan) throws -> Batch? in
+      if plan.routineCalls.areAny {
+        try session.transaction.prepareForRoutines(of: plan)
+      } else {
+        takeLocalSnapshot(for: plan)
+      }
+      return try statement.start(plan, parameters: parameters, session).next(1)
+    }
+  }
+
+  /// Calls `body` in a statement that sees everything that has committed, and has the rights of the referencing table's owner.
+  private func withPlan<Result>(of statement: PreparedStatement, _ body: (StatementPlan) throws -> Result) throws
+    -> Result
+  {
     let transaction = session.transaction
-    return try transaction.storage.withNewSnapshots {
+    return try transaction.storage.withNewSnapshots { () throws -> Result in
       transaction.storage.beginStatement()
       // Later reads may concern tables that the snapshot does not cover.
       defer { if transaction.storage.isLimitedToScope { transaction.storage.beginStatement() } }
       let cause = session.statement
-      return try session.statements.run {
+      return try session.statements.run { () throws -> Result in
         session.statement.cause = cause
         defer { session.statement.cause = nil }
-        return try session.authority.acting(as: child.owner) {
-          let plan = try statement.plan(session)
-          if plan.routineCalls.areAny {
-            try transaction.prepareForRoutines(of: plan)
-          } else {
-            takeLocalSnapshot(for: plan)
-          }
-          return try statement.start(plan, parameters: parameters, session).next(1)
-        }
+        return try session.authority.acting(as: child.owner) { try body(statement.plan(session)) }
       }
     }
   }

@@ -471,3 +471,90 @@ delete from folder where id = 5
 > ERROR 23502
 select pg_trigger_depth()
 > 0
+
+-- The action for one key sees what the triggers of the action for an earlier key have done.
+create table team (id int primary key)
+> CREATE TABLE
+create table player (id int primary key, team int references team on delete cascade on update cascade, seen int default 0)
+> CREATE TABLE
+create table moves (n serial, line text)
+> CREATE TABLE
+create function note_move() returns trigger language plpgsql as $$ begin insert into moves (line) values (concat_ws(' ', tg_name, old, new)); return coalesce(new, old); end $$
+> CREATE FUNCTION
+create function note_all_gone() returns trigger language plpgsql as $$ begin insert into moves (line) select concat_ws(' ', tg_name, count(*)) from gone; return null; end $$
+> CREATE FUNCTION
+create function touch_next() returns trigger language plpgsql as $$ begin if pg_trigger_depth() = 2 then update player set seen = seen + 1 where id = old.id + 1; end if; return coalesce(new, old); end $$
+> CREATE FUNCTION
+create trigger touching before update of team or delete on player for each row execute function touch_next()
+> CREATE TRIGGER
+create trigger each_row after update of team or delete on player for each row execute function note_move()
+> CREATE TRIGGER
+create trigger first_of_all before delete on player execute function note_move()
+> CREATE TRIGGER
+create trigger last_of_all after delete on player referencing old table as gone execute function note_all_gone()
+> CREATE TRIGGER
+insert into team select generate_series(1, 200)
+> INSERT 0 200
+insert into player values (1, 2), (2, 3), (3, 65), (4, 66), (5, 200)
+> INSERT 0 5
+begin
+> BEGIN
+delete from team
+> DELETE 200
+select line from moves order by n
+> first_of_all
+> each_row (1,2,0)
+> each_row (2,3,1)
+> each_row (3,65,1)
+> each_row (4,66,1)
+> each_row (5,200,1)
+> last_of_all 5
+rollback
+> ROLLBACK
+begin
+> BEGIN
+delete from team where id between 4 and 6
+> DELETE 3
+select line from moves order by n
+> first_of_all
+> last_of_all 0
+rollback
+> ROLLBACK
+-- Each new key is the old key of the row before it.
+begin
+> BEGIN
+update team set id = id - 1
+> UPDATE 200
+select * from player order by id
+> 1|1|0
+> 2|2|1
+> 3|64|1
+> 4|65|1
+> 5|199|1
+rollback
+> ROLLBACK
+-- A row of the same key still must not change.
+update player set team = 2 where id = 2
+> UPDATE 1
+delete from team
+> ERROR 27000
+drop table player
+> DROP TABLE
+-- The trigger of a partition deletes a row of a later key.
+create table player (id int, team int references team on delete set null) partition by range (id)
+> CREATE TABLE
+create table young partition of player for values from (0) to (10)
+> CREATE TABLE
+create table older partition of player default
+> CREATE TABLE
+create function remove_older() returns trigger language plpgsql as $$ begin delete from player where id = old.id + 10; return new; end $$
+> CREATE FUNCTION
+create trigger removing before update on young for each row execute function remove_older()
+> CREATE TRIGGER
+insert into player values (1, 1), (11, 2), (12, 3)
+> INSERT 0 3
+delete from team
+> DELETE 200
+select * from player order by id
+> 1|NULL
+> 12|NULL
