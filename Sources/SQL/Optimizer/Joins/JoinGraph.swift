@@ -151,10 +151,15 @@ struct JoinGraph {
   // MARK: - Conditions
 
   /// Adds a condition of the outer, semi or anti join whose right input is `right`. It may remove only right rows.
+  ///
+  /// A semi join also drops a left row without a match, so a condition that ignores the right row is a filter. It is treated as one
+  /// if it has a subquery, which would otherwise run for each pair.
   private mutating func add(_ condition: Expression, ofJoinWith right: Int) {
     let others = inputs(returning: condition.freeColumns).filter { $0 != right }
     let mayFilter = inputs[right].kind != .full && !condition.isVolatile
     guard !others.isEmpty || !mayFilter else { return inputs[right].conditions.append(condition) }
+    let filtersLeft = inputs[right].kind == .semi && condition.freeColumns.isDisjoint(with: inputs[right].columns)
+    if filtersLeft, mayFilter, condition.hasSubquery { return add(filter: condition) }
     inputs[right].predecessors += others
     add(Link(condition: condition, inputs: others + [right], owner: right), filtering: mayFilter ? [right] : [])
   }

@@ -159,6 +159,29 @@ explain (costs off, rules) select p.name from people p where exists (select from
 > EXPLAIN
 select p.name from people p where exists (select from sales s where s.person = p.id and s.id in (7, 507) and s.total > p.id)
 > person7
+-- A subquery that ignores the right row of a semi join filters the left rows, but not those of an anti join
+explain (costs off, rules) select count(*) from people p where exists (select from sales s where s.person = p.id and not exists (select from shops h where h.id = p.id))
+> Aggregate
+>   ->  Hash Right Semi Join
+>         Join Cond: (p.id = s.person)
+>         ->  Seq Scan on sales s
+>         ->  Seq Scan on people p
+>               Filter: (NOT (SubPlan))
+>               SubPlan
+>                 ->  Batched Rows
+>                       Hash Cond: (h.id = p.id)
+>                       ->  Index Scan using shops_pkey on shops h
+>                             Index Cond: (h.id = p.id)
+>                       ->  Index Scan using shops_pkey on shops h
+>                             Index Cond: (h.id = ANY ("batch keys"))
+> Rules: subquery_to_semi_join, hash_correlated_rows, hash_left_input
+> EXPLAIN
+select count(*) from people p where exists (select from sales s where s.person = p.id and not exists (select from shops h where h.id = p.id))
+> 489
+select count(*) from people p where not exists (select from sales s where s.person = p.id and not exists (select from shops h where h.id = p.id))
+> 111
+select count(*) from people p left join shops o on o.id = p.id where exists (select from sales s where s.person = p.id and not exists (select from shops h where h.id = o.id + 5))
+> 494
 -- hash_left_input
 explain (costs off, rules) select count(*), count(s.id) from shops h left join sales s on s.total = h.id + 90
 > Aggregate
