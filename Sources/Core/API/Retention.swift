@@ -45,6 +45,9 @@ package struct Retention: Sendable {
   /// See `Catalog.changeHorizon`.
   package var changeHorizon: Timestamp { catalog.changeHorizon }
 
+  /// See `Catalog.progressTable`.
+  package var linkProgressTable: Table? { catalog.progressTable }
+
   /// Returns the pinned snapshots at which a table exists, oldest first.
   package func pins(including table: TableID) -> [Timestamp] {
     guard let createdAt = catalog.placement(table)?.createdAt else { return [] }

@@ -393,10 +393,6 @@ extension Array where Element == Revocation {
   }
 }
 
-extension Catalog {
-  var progressTable: Table? { placement(lineage: LinkProgress.lineage).flatMap { table($0.table) } }
-}
-
 extension Problem {
   fileprivate static func wrongPhase(_ detail: String) -> Problem { Problem(.conflict, detail, retry: .never) }
 }

@@ -200,3 +200,8 @@ package struct LinkProgress: Equatable, Sendable {
     }
   }
 }
+
+extension Catalog {
+  /// The table of `LinkProgress`. Nil if this cluster has never been a standby.
+  package var progressTable: Table? { placement(lineage: LinkProgress.lineage).flatMap { table($0.table) } }
+}

@@ -51,8 +51,8 @@ package struct PastResolver {
     self.statement = statement
   }
 
-  /// Throws 55000 before cluster version 4, on a standby, or if the time is ambiguous. Throws 42501 without the role `fs_history`,
-  /// 22023 for the future, and 72000 for a time that is no longer retained.
+  /// Throws 55000 before cluster version 4, on a standby, if the time is ambiguous, or if only the other datacenter knows the point.
+  /// Throws 42501 without the role `fs_history`, 22023 for the future, and 72000 for a time that is no longer retained.
   package func snapshot(at point: PastTime) throws -> Timestamp {
     try node.require(.fourth, for: "reading the past")
     try access.require(.history, to: "read the past")
@@ -70,6 +70,9 @@ package struct PastResolver {
       let marks = try TimeMarks(after: .zero, through: present, node)
       if time >= limit, let period = marks.ambiguousPeriod(around: time, now: now) { throw try ambiguity(in: period) }
       guard time >= limit, let mark = marks.last(by: time) else { throw try tooOld(marks, limit: limit, now: now) }
+      if try LinkHistory(node, retention).mayLackChanges(at: mark.timestamp, before: time, present: present) {
+        throw try notPrimary(at: time, snapshot: mark.timestamp)
+      }
       return mark.timestamp
     case .snapshot(let snapshot):
       guard snapshot <= present else { throw SQLError.invalidParameter("snapshot \(snapshot) is in the future") }
@@ -104,6 +107,13 @@ package struct PastResolver {
       "times from \(try text(of: period.lowerBound)) to \(try text(of: period.upperBound)) are ambiguous",
       detail: "The clock that has recorded them was wrong or was changed.",
       hint: "Choose a time outside that period, or name a snapshot, as in '@123'.")
+  }
+
+  private func notPrimary(at time: Int64, snapshot: Timestamp) throws -> SQLError {
+    SQLError(
+      .objectNotInPrerequisiteState, "at \(try text(of: time)), this cluster may have lacked changes of the primary",
+      detail: "It has been a standby since, and had not received the primary's state of that time.",
+      hint: "To read what this cluster had then, name the snapshot '@\(snapshot.rawValue)'.")
   }
 
   private func text(of time: Int64) throws -> String {
