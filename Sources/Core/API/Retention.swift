@@ -48,6 +48,9 @@ package struct Retention: Sendable {
   /// See `Catalog.progressTable`.
   package var linkProgressTable: Table? { catalog.progressTable }
 
+  /// See `LinkRecord.isForeign`.
+  package func isForeign(_ timestamp: Timestamp) -> Bool { catalog.link?.isForeign(timestamp) ?? false }
+
   /// Returns the pinned snapshots at which a table exists, oldest first.
   package func pins(including table: TableID) -> [Timestamp] {
     guard let createdAt = catalog.placement(table)?.createdAt else { return [] }

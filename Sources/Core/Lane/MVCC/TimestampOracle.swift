@@ -14,6 +14,7 @@ struct TimestampOracle {
   /// The most timestamps that one request can take.
   static let countMax = Operation.timestampsMax
 
+  /// `LinkRecord.isForeign` tests this bit.
   private static let halfCount: UInt64 = 1 << (windowBits - 1)
 
   private var isUpperHalf = false
@@ -39,8 +40,6 @@ struct TimestampOracle {
     (end - next < Self.halfCount * 3 / 4 || upperHalf != isUpperHalf)
       && Self.start(committed, term, upperHalf: upperHalf) < end
   }
-
-  static func isInUpperHalf(_ timestamp: UInt64) -> Bool { timestamp & halfCount != 0 }
 
   /// Returns the first timestamp of one half of an entry's window.
   private static func start(_ committed: LogIndex, _ term: Term, upperHalf: Bool) -> UInt64 {

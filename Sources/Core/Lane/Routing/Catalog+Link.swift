@@ -29,12 +29,3 @@ extension Catalog {
     return Problem(.notReady, "This standby is still copying the primary. `fscluster dc status` shows its progress.")
   }
 }
-
-extension LinkRecord {
-  /// Whether only the other cluster can have issued the timestamp. A checkpoint may be one below an issued timestamp.
-  func isForeign(_ timestamp: Timestamp) -> Bool {
-    [timestamp.rawValue, timestamp.rawValue &+ 1].allSatisfy {
-      TimestampOracle.isInUpperHalf($0) != usesUpperTimestamps
-    }
-  }
-}

@@ -83,6 +83,14 @@ package struct LinkRecord: Hashable, Sendable {
   /// The subscription that retains a primary's changes for its standby.
   package static let subscription = "fs_link"
   package static let standardSequenceMargin: UInt32 = 100_000
+  /// It is set in the upper half of each window of `TimestampOracle`.
+  private static let upperHalfBit: UInt64 = 1 << 19
+
+  /// Whether only the other cluster can have issued the timestamp. A checkpoint may be one below an issued timestamp.
+  package func isForeign(_ timestamp: Timestamp) -> Bool {
+    let candidates: [UInt64] = [timestamp.rawValue, timestamp.rawValue &+ 1]
+    return candidates.allSatisfy { (($0 & Self.upperHalfBit) != 0) != usesUpperTimestamps }
+  }
 }
 
 // MARK: Encoding

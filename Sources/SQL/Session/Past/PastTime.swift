@@ -75,6 +75,11 @@ package struct PastResolver {
       }
       return mark.timestamp
     case .snapshot(let snapshot):
+      guard !retention.isForeign(snapshot) else {
+        throw SQLError(
+          .objectNotInPrerequisiteState, "snapshot \(snapshot) belongs to the other datacenter",
+          detail: "A replicated row keeps its etag, but each cluster has its own timestamps.", hint: "Name a time.")
+      }
       guard snapshot <= present else { throw SQLError.invalidParameter("snapshot \(snapshot) is in the future") }
       // The clocks may be the reason for naming a snapshot, so only the shards decide whether it is too old.
       guard try isCatalogRetained(at: snapshot) else {
