@@ -205,9 +205,17 @@ final class FeedSources {
     return columns
   }
 
-  /// Returns the timestamp at which a table had got its retired storage, if that is known.
-  func start(of record: RetiredTable, _ transaction: SQLTransaction) throws -> Timestamp? {
-    guard call.node.isStandby else { return record.claimedAt.map { Timestamp($0) } }
+  /// Whether the link has brought the exchange that published a copy. That remains so after this cluster has become the primary.
+  func isReplicated(_ copy: CopiedStorage, _ transaction: SQLTransaction) throws -> Bool {
+    guard !call.node.isStandby else { return true }
+    guard let id = copy.sources.first else { return false }
+    // The exchange has retired its sources.
+    return try transaction.storage.inspect([transaction.catalogTable().key(.retired(id))], .snapshot)[0].origin != nil
+  }
+
+  /// Returns the timestamp at which a table had got its retired storage, if that is known. `state` is the record's row.
+  func start(of record: RetiredTable, in state: RowState, _ transaction: SQLTransaction) throws -> Timestamp? {
+    guard call.node.isStandby || state.origin != nil else { return record.claimedAt.map { Timestamp($0) } }
     // The record has a timestamp of the primary. A source was retired by the same commit, and is removed only below the horizon.
     guard let id = record.table.copiedStorage?.sources.first else { return nil }
     let source = try transaction.storage.inspect([transaction.catalogTable().key(.retired(id))], .snapshot)[0]
@@ -305,7 +313,8 @@ final class FeedSources {
       gate: call.gate(of: current ?? withoutList),
       end: hasLogicalTable || retired.isReplaced ?? (current != nil)
         ? .replaced(at: retiredAt) : .dropped(at: retiredAt),
-      start: table.copiedStorage == nil ? restoredAt : try start(of: retired, transaction), catalog: transaction.stored,
+      start: table.copiedStorage == nil ? restoredAt : try start(of: retired, in: state, transaction),
+      catalog: transaction.stored,
       isContinued: retired.isContinued == true, logicalTable: retired.logicalTable,
       formerAncestors: retired.ancestors ?? [])
   }

@@ -83,7 +83,7 @@ struct FeedLocator {
       call.node.charge(work: 16)
       let copy = holder.table.copiedStorage
       // A standby can apply steps of the copy, writes and the exchange in one transaction, whose changes then cannot be told apart.
-      guard copy == nil || holder.start < timestamp || !call.node.directory.isStandby else {
+      if let copy, holder.start >= timestamp, try sources.isReplicated(copy, transaction) {
         throw Problem.cursorTooOld(because: "table \(table.name) was rewritten, which a standby's feed cannot follow")
       }
       // A table's own claim is renewed when it is attached to another table, which does not concern its own feed.
@@ -131,7 +131,7 @@ struct FeedLocator {
     return try transaction.storage.inspect(ids.map { catalog.key(.retired($0)) }, .snapshot).map { state in
       guard let row = state.row else { throw Problem.droppedChangesAreGone }
       let record = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
-      return Holder(table: record.table, start: try sources.start(of: record, transaction) ?? .zero)
+      return Holder(table: record.table, start: try sources.start(of: record, in: state, transaction) ?? .zero)
     }
   }
 
