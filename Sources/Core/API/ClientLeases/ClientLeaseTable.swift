@@ -28,6 +28,14 @@ package enum ClientLeaseTable {
     return claim
   }
 
+  /// Returns the epoch's row from a backup as a restore must write it, so that the next keeper raises the base. The backup of a standby
+  /// has the primary's generation in that row, which can be as high as the one that the restore has begun.
+  package static func restoredEpoch(_ value: [UInt8]) -> [UInt8] {
+    guard var epoch = FencingEpoch(value: String(decoding: value, as: UTF8.self)) else { return value }
+    epoch.generation = .zero
+    return epoch.value
+  }
+
   /// One leader keeps all leases, so the table is never split.
   package static func description(inGroup group: String) -> TableDescription {
     var description = KeyValueTable.description(name: name, group: group)

@@ -123,7 +123,7 @@ struct ClusterRestore {
     var expiry = RestoredExpiry(canPause: try cluster.clusterVersion() >= .fourth)
     for name in others + [KeyValueTable.catalogName] {
       let rows =
-        name == ClientLeaseTable.name ? Self.markingClaims(in: metadata[name]) : expiry.stopping(in: metadata[name])
+        name == ClientLeaseTable.name ? Self.markingRestored(metadata[name]) : expiry.stopping(in: metadata[name])
       let last = rows.rows(under: "object/", "version")
       try loader.write(MetadataRows(values: rows.values.filter { last.values[$0.key] == nil }), to: name)
       try loader.write(last, to: name)
@@ -146,9 +146,11 @@ struct ClusterRestore {
     }
   }
 
-  /// Marks the claims of the leases' attached rows as restored (Docs/Decisions/0223).
-  private static func markingClaims(in leases: MetadataRows) -> MetadataRows {
+  /// Marks the claims of the leases' attached rows (Docs/Decisions/0223), and the epoch (Docs/Decisions/0316), as restored.
+  private static func markingRestored(_ leases: MetadataRows) -> MetadataRows {
     var rows = leases
+    let epoch = Name(ClientLeaseTable.epochKey)
+    if let value = leases.values[epoch] { rows.values[epoch] = ClientLeaseTable.restoredEpoch(value) }
     for (key, value) in leases.rows(under: ClientLeaseTable.claimPrefix).values {
       rows.values[key] = ClientLeaseTable.restoredClaim(value)
     }

@@ -15,6 +15,11 @@ import Testing
     #expect(try base(after: "9000 2", in: 4, at: 50) == 10_000)
   }
 
+  @Test func aRestoreRaisesTheEpochWhateverGenerationHasWrittenTheRow() throws {
+    let restored = String(decoding: ClientLeaseTable.restoredEpoch(Array("7 4".utf8)), as: UTF8.self)
+    #expect(try base(after: restored, in: 2, at: 9_000) == 9_000)
+  }
+
   @Test func theRowIsText() {
     #expect(FencingEpoch(value: "9000 2")?.value == Array("9000 2".utf8))
     #expect(["", "1", "1 256", "-1 0"].allSatisfy { FencingEpoch(value: $0) == nil })
