@@ -34,6 +34,10 @@ struct LinkCommands {
       try systemRows.stagePut(SystemTables.link, LinkRecord.key, record.row, version)
       // A standby's changes are not the primary's transactions, so its slots cannot continue if it is promoted again.
       if record.phase.isStandby { try subscriptions.removeSubscriptions(where: { $0.isForSlot }, version) }
+      // A failback can bring retired storage back into use, and a full backup has left that out (Docs/Decisions/0312).
+      if area.catalog.link?.phase == .reverting, record.phase != .reverting, area.catalog.clusterVersion >= .fourth {
+        try subscriptions.raiseChangeHorizon(to: version, version)
+      }
       area.stage(.linkSet(record))
       return .linkSet
     }
