@@ -179,6 +179,31 @@ class Leases(Case):
         lease.revoke()
         self.assertEqual(table.scan(), [(2, 0)])
 
+    def test_a_write_of_equal_values_detaches_a_row_in_new_storage(self):
+        table = self.sql_table()
+        lease = Lease(self.client)
+        lease.attaching(table).write({1: 1, 2: 2, 3: 3})
+        self.sql(f"alter table {self.name} add column n serial")
+        table.put(2, 2)
+        self.sql(f"call fs_rewrite('{self.name}')")
+        table.put(3, 3)
+        lease.revoke()
+        self.assertEqual(table.scan(), [(2, 2), (3, 3)])
+
+    @marks.full
+    def test_a_job_detaches_no_row_in_another_database(self):
+        """Both tables have the same OID."""
+        for name in ("leasing", "rewriting"):
+            self.sql(f"create database {name}")
+            self.sql("create table twin (k integer primary key, v integer)", dbname=name)
+        table = self.client.on("twin").using({"fs-database": "leasing"})
+        lease = Lease(self.client)
+        lease.attaching(table).put(1, 1)
+        self.sql("insert into twin values (1, 1)", dbname="rewriting")
+        self.sql("call fs_rewrite('twin')", dbname="rewriting")
+        lease.revoke()
+        self.assertEqual(table.scan(), [])
+
     def test_large_values_show_whether_a_row_was_written_after_a_rewrite(self):
         table = self.sql_table()
         lease = Lease(self.client)
@@ -544,7 +569,7 @@ class Restore(test_restore.RestoreCase):
     def test_only_a_whole_restore_brings_the_leases_back(self):
         table = self.database.create("workers")
         lease = Lease(self.client, "20s")
-        lease.attaching(table).write({1: 1, 2: 2})
+        lease.attaching(table).write({1: 1, 2: 2, 3: 4})
         table.put(2, 3)
         with concurrent.futures.ThreadPoolExecutor(1) as threads:
             backup = threads.submit(self.create)
@@ -552,6 +577,8 @@ class Restore(test_restore.RestoreCase):
             backup.result()
         self.restore("--table workers --as copy")
         self.restore("", into=self.target)
-        self.assertEqual(self.values(self.target, "workers"), {1: 1, 2: 3})
-        self.database.cluster.wait(lambda: self.values(self.target, "workers") == {2: 3}, "the restored lease expires", pause=1)
-        self.assertEqual((table.scan(), table.on("copy").scan()), ([(2, 3)], [(1, 1), (2, 3)]))
+        self.assertEqual(self.values(self.target, "workers"), {1: 1, 2: 3, 3: 4})
+        self.in_target("update workers set v = v where k = 3")
+        self.database.cluster.wait(lambda: 1 not in self.values(self.target, "workers"), "the restored lease expires", pause=1)
+        self.assertEqual(self.values(self.target, "workers"), {2: 3, 3: 4})
+        self.assertEqual((table.scan(), table.on("copy").scan()), ([(2, 3)], [(1, 1), (2, 3), (3, 4)]))

@@ -24,6 +24,8 @@ SHAPES = {
 }
 # The values of `k`. Each has a row with the `id` 0.
 TENANTS = range(1, 4)
+# The rows of a lease, by what happens to them before or after an event. Each write keeps the values, and a deleted row is inserted again.
+ROWS = ("attached", "written before", "written after", "deleted before")
 PROGRAMS = 8
 EVENTS = 6
 
@@ -122,20 +124,23 @@ class Program:
         self.expect(self.query(f"select sum(v) from {self.name}"), [(len(self.writes),)])
 
     def attach_rows(self, names_partition):
-        """Returns a lease, and the ids of its two rows. A write of equal values has detached the second."""
+        """Returns a lease, and the key of each of its `ROWS`."""
         k = self.random.choice(TENANTS)
         table = self.client.on(self.leaf(k) if names_partition else self.name)
         lease = table.call("POST", "/v1/leases", {"ttl": "1h"}).json["id"]
-        ids = [next(self.ids), next(self.ids)]
-        for number in ids:
-            table.using({"fs-lease": lease}).put(f"{k},{number}", 0)
-        table.put(f"{k},{ids[1]}", 0)
+        keys = {row: f"{k},{next(self.ids)}" for row in ROWS}
+        for key in keys.values():
+            table.using({"fs-lease": lease}).put(key, 0)
+        table.put(keys["written before"], 0)
+        table.delete(keys["deleted before"])
         self.transcript.append(f"-- Lease {lease} has a row in {table.table} with k = {k}.")
-        return lease, ids
+        return lease, keys
 
-    def end(self, lease, ids):
+    def end(self, lease, keys):
+        for row in ("written after", "deleted before"):
+            self.client.on(self.name).put(keys[row], 0)
         self.client.call("DELETE", f"/v1/leases/{lease}")
-        self.expect(self.query(f"select id from {self.name} where id in {tuple(ids)}"), [(ids[1],)])
+        self.expect([row for row in ROWS if self.client.on(self.name).get(keys[row]) is None], ["attached"])
 
     def perform(self, event, names_partition=False):
         """With `names_partition`, the rows are attached under the name of their partition."""

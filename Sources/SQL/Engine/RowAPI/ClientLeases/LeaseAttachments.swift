@@ -133,8 +133,13 @@ struct LeaseAttachments {
   }
 
   private func entry(table: OID, key: [UInt8]) -> Entry {
-    let hash = Digest.sha256(Self.bytes(of: call.database.oid) + Self.bytes(of: table) + key)
-    return Entry(table: table, key: key, name: Hex.encode(hash.prefix(16)))
+    Entry(table: table, key: key, name: Self.name(ofRow: key, in: table, database: call.database.oid))
+  }
+
+  /// Returns an `Entry.name`.
+  static func name(ofRow key: [UInt8], in table: OID, database: OID) -> String {
+    let hash = Digest.sha256(Self.bytes(of: database) + Self.bytes(of: table) + key)
+    return Hex.encode(hash.prefix(16))
   }
 
   private func json(of values: [Datum], at positions: [Int], _ table: RowTable) throws -> [UInt8] {
@@ -208,18 +213,28 @@ struct LeaseAttachments {
   func attached(among rows: [Row]) throws -> [Row] {
     let states = try storage.inspect(rows.map(\.key), .latest)
     let claims = try storage.inspect(rows.map { leases.key($0.entry.claimKey) }, .latest)
-    return try rows.indices.filter { try isAttached(rows[$0], states[$0], claim: claims[$0]) }.map { rows[$0] }
+    var versions = ClaimedVersions(call.currentTransaction)
+    var found: [Row] = []
+    for (position, row) in rows.enumerated() {
+      if try isAttached(row, states[position], claim: claims[position], &versions) { found.append(row) }
+    }
+    return found
   }
 
-  private func isAttached(_ row: Row, _ state: RowState, claim claimState: RowState) throws -> Bool {
+  private func isAttached(_ row: Row, _ state: RowState, claim claimState: RowState, _ versions: inout ClaimedVersions)
+    throws -> Bool
+  {
     #if PLANTED_BUGS
       if PlantedBug.clientLeaseDeletesReplacedRow.isPlanted { return state.row != nil }
     #endif
     guard let stored = state.row, let claim = LeaseClaim.of(claimState), claim.lease == id else { return false }
-    if state.visibleVersion == claimState.visibleVersion { return true }
-    guard !claim.hasKeptEtag(inStorage: LeaseClaim.storageHash(at: row.location)) else { return false }
-    return claim.hasValues(
-      of: try hashes(of: values(of: KeyedRow(key: row.key, row: stored), at: row.location), row.table))
+    switch try versions.verdict(on: state, at: row.location, claim, claimState) {
+    case .unchanged: return true
+    case .written: return false
+    case .copied:
+      return claim.hasValues(
+        of: try hashes(of: values(of: KeyedRow(key: row.key, row: stored), at: row.location), row.table))
+    }
   }
 
   /// Returns those of the attached rows that the lease's owner may delete. The session must act as that owner, and the rows must be locked.
@@ -285,7 +300,7 @@ extension LeaseAttachments.Entry {
 extension LeaseClaim {
   /// Returns the `storage` of a claim on the row.
   static func storageHash(at location: RowLocation) -> UInt32 {
-    let name = (location.partition?.descriptor ?? location.table.descriptor).storage
+    let name = location.holder.storage
     return UInt32(truncatingIfNeeded: Array(name.utf8).withBytes { stableHash($0) })
   }
 }

@@ -6,7 +6,8 @@ import FSTables
 /// Records the lease to which a row was last attached (Docs/Decisions/0223).
 ///
 /// It is written with its row, so both have the same etag until the row is written again. A restore and a rewrite of the table give
-/// every row a new etag. The row's values then show whether it has been written since. An online rewrite first removes the `StaleClaims`.
+/// every row a new etag. The row's values then show whether it was written before, and `ClaimedVersions` finds a later write. An online
+/// rewrite first removes the `StaleClaims`.
 ///
 /// The same etag does not mean the same values: the transaction can change the row again after it has attached it. Under row-level
 /// security the claim therefore has a *digest* of the values that have passed the policies. A client can find collisions of the columns'

@@ -45,7 +45,6 @@ package struct StaleClaims {
     return page.rest?.lower
   }
 
-  /// An entry of another database can have the OID of such a table. Its claim names other storage, and so is left alone.
   private func rows(of entries: [LeaseAttachments.Entry], inTablesOfJob job: OID) throws -> [Row] {
     let partitions = RowPartitionCache()
     // Never iterated.
@@ -56,6 +55,9 @@ package struct StaleClaims {
     for entry in entries where seen.insert(entry.name).inserted {
       guard let descriptor = transaction.stored.table(entry.table), descriptor.rewrite?.job == job else { continue }
       transaction.node.charge(work: LeaseAttachments.rowWork)
+      // An entry of another database can have the same OID.
+      let ownName = LeaseAttachments.name(ofRow: entry.key, in: entry.table, database: transaction.database.oid)
+      guard entry.name == ownName else { continue }
       let table = try tables[entry.table] ?? RowTable(descriptor, statement)
       tables[entry.table] = table
       table.partitionCache = partitions
@@ -71,7 +73,14 @@ package struct StaleClaims {
     // A snapshot has both the row and the claim of a write with a lease, or neither.
     let states = try storage.inspect(rows.map { $0.location.key }, .snapshot)
     let claims = try storage.inspect(rows.map { leases.key($0.claimKey) }, .snapshot)
-    let stale: [Int] = rows.indices.filter { Self.isStale(claims[$0], for: states[$0], at: rows[$0].location) }
+    var versions = ClaimedVersions(transaction)
+    var stale: [Int] = []
+    for (position, row) in rows.enumerated() {
+      guard states[position].row != nil, let claim = LeaseClaim.of(claims[position]) else { continue }
+      // Where the values already decide, they will decide in the same way after the exchange.
+      let verdict = try versions.verdict(on: states[position], at: row.location, claim, claims[position])
+      if verdict == .written { stale.append(position) }
+    }
     guard !stale.isEmpty else { return }
     let keys: [[UInt8]] = stale.map { leases.key(rows[$0].claimKey) }
     var lock = SessionLock(.update, ignoresSnapshot: true)
@@ -84,12 +93,5 @@ package struct StaleClaims {
       removals.append((key: rows[position].claimKey, value: nil))
     }
     try leases.write(removals, in: storage)
-  }
-
-  /// Where the values already decide, they will decide in the same way after the exchange.
-  private static func isStale(_ claimState: RowState, for row: RowState, at location: RowLocation) -> Bool {
-    guard row.row != nil, let claim = LeaseClaim.of(claimState) else { return false }
-    return claim.hasKeptEtag(inStorage: LeaseClaim.storageHash(at: location))
-      && row.visibleVersion != claimState.visibleVersion
   }
 }

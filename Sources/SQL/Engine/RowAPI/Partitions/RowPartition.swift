@@ -140,6 +140,9 @@ struct RowLocation {
   /// The state key.
   let key: [UInt8]
 
+  /// The table whose storage has the row.
+  var holder: TableDescriptor { partition?.descriptor ?? table.descriptor }
+
   func layout() throws -> TableLayout { try partition?.layout ?? table.layout() }
 }
 
