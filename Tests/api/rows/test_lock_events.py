@@ -23,6 +23,19 @@ TABLES = {
     "distributed": [PLAIN, "call fs_distribute('{{{t}:k}}', groups => 1)"],
     "typed": [],
 }
+
+
+def failing(call, *arguments):
+    """Makes a call that must fail because of the state of its row."""
+    try:
+        call(*arguments)
+    except Problem as problem:
+        if problem.code in ("row-not-found", "condition-failed"):
+            return
+        raise
+    raise AssertionError("the call has succeeded")
+
+
 # The key, and the call that locks it.
 WAYS = {
     "get": (PRESENT, lambda holder: holder.locking("share").get(PRESENT)),
@@ -32,6 +45,9 @@ WAYS = {
     "check": (PRESENT, lambda holder: holder.batch(holder.operation("check", PRESENT))),
     "get of a missing row": (MISSING, lambda holder: holder.locking("update").get(MISSING)),
     "lookup of a missing row": (MISSING, lambda holder: holder.locking("share").lookup(MISSING)),
+    "patch of a missing row": (MISSING, lambda holder: failing(holder.row, "PATCH", MISSING, {"v": 1})),
+    "put of an existing row": (PRESENT, lambda holder: failing(holder.using({"if-none-match": "*"}).put, PRESENT, 1)),
+    "failing check": (MISSING, lambda holder: failing(holder.batch, holder.operation("check", PRESENT), holder.operation("check", MISSING))),
     "get without a partition": (OUTSIDE, lambda holder: holder.locking("update").get(OUTSIDE)),
 }
 # The statement, and the tables to which it applies.
@@ -112,6 +128,7 @@ class LockEvents(TransactionCase):
     def test_some_cells(self):
         self.check("plain", "get", "distribute")
         self.check("plain", "get of a missing row", "nothing")
+        self.check("plain", "put of an existing row", "nothing")
         self.check("plain", "lookup", "truncate", REPEATABLE_READ, locks_first=False)
         self.check("partitioned", "scan", "truncate a partition")
         self.check("partitioned", "get without a partition", "add a partition")
@@ -127,6 +144,11 @@ class LockEvents(TransactionCase):
                     lambda: read.done() or any(wait["transaction"] == holder.id for wait in self.database.lock_waits()), "the read waits")
             self.assertEqual((read.result(), self.rival_writes(table, PRESENT)), (5, False))
             holder.commit()
+
+    @marks.full
+    def test_each_table_by_each_way(self):
+        for kind, way in itertools.product(TABLES, WAYS):
+            self.check(kind, way, "nothing")
 
     @marks.full
     def test_each_table_by_each_event(self):

@@ -89,16 +89,16 @@ struct RowWrites {
             return earlier
           }
           guard let lease = call.request.scope.lease else {
-            return try finish(apply(steps, permit), write, transaction)
+            return try finish(apply(steps, permit), write, permit, transaction)
           }
           #if PLANTED_BUGS
             if PlantedBug.clientLeaseTokenFromBegin.isPlanted, case let begin = transaction.storage.beginTimestamp {
-              let result = try finish(apply(steps, permit, attachingTo: lease), write, transaction)
+              let result = try finish(apply(steps, permit, attachingTo: lease), write, permit, transaction)
               guard case .batch(let outcomes) = result else { return result }
               return .batch(outcomes.map { $0.committed(at: begin ?? .zero) })
             }
           #endif
-          return try finish(apply(steps, permit, attachingTo: lease), write, transaction)
+          return try finish(apply(steps, permit, attachingTo: lease), write, permit, transaction)
         })
     } catch let error where write != nil && error.mayFollowFromEarlierAttempt {
       let earlier = try write.flatMap { write in try call.transaction { try $0.earlierResult(of: write) } }
@@ -131,15 +131,27 @@ struct RowWrites {
     return operation.table == nil ? TypedWrite(batch: changes) : TypedWrite(changes[0])
   }
 
-  private func finish(_ result: CommandResult, _ write: IdempotentWrite?, _ transaction: SQLTransaction) throws
+  private func finish(
+    _ result: CommandResult, _ write: IdempotentWrite?, _ permit: RowPermit, _ transaction: SQLTransaction
+  ) throws
     -> CommandResult
   {
     guard result.needsCommit else {
+      if keepsLocks(after: result, permit) { try transaction.commit() }
       return try write.map { try transaction.storage.commit(once: $0, result) } ?? result
     }
     if let write { return try transaction.commit(once: write, result) }
     try transaction.commit()
     return result.committed(at: transaction.storage.commitTimestamp ?? .zero)
+  }
+
+  /// Whether a write that has failed in a client's transaction keeps its locks, as it does on the node's path. The client has learned
+  /// something about the row, and may rely on that. Only a rollback undoes earlier writes, or releases the lock on a hidden row.
+  private func keepsLocks(after result: CommandResult, _ permit: RowPermit) -> Bool {
+    guard call.request.transaction != nil, !permit.isRestricted, case .batchFailed(let position, _) = result else {
+      return false
+    }
+    return items.prefix(position).allSatisfy { $0.kind == .check }
   }
 
   // MARK: - Parsing
