@@ -152,6 +152,15 @@ class LaggingFeeds(test_partitioned_feeds.FeedCase):
     def test_a_column_is_added_between_jobs(self):
         self.check(["rewrite", "add_column", "rewrite"], is_made_by_hand=False)
 
+    @marks.full
+    def test_the_value_of_an_added_column_outlasts_a_blocking_rewrite(self):
+        self.sql("create table @ (k int primary key, v int)")
+        self.bookmark(of_all_tables=True)
+        for statement in ["insert into @ values (1, 1)", "call fs_rewrite('@')", "alter table @ add c int default 5", "alter table @ alter v type text"]:
+            self.sql(statement)
+        lines = [line for line in self.read(f"bookmark={self.name}_all")[0] if line["table"] == self.name and "op" in line]
+        self.assertEqual([line["after"]["c"] for line in lines], [5, 5])
+
     def test_a_new_type_discards_the_value_of_older_rows(self):
         self.sql("create table @ (k int primary key); insert into @ values (1)")
         self.sql("call fs_distribute('{@:k}', groups => 1)")

@@ -71,6 +71,8 @@ package struct ColumnDescriptor: Codable, Sendable {
   package var generation: StoredExpression?
   /// The encoded value in rows that were written before the column was added. Nil stands for null.
   package var missingValue: [UInt8]?
+  /// The `missingValue` that a rewrite has stored in the rows. Feeds need it for the storage from before an online rewrite.
+  package var copiedMissingValue: [UInt8]?
   /// Nil for the default collation.
   package var collation: Collation?
   package var hints: StorageHints?
@@ -93,6 +95,12 @@ package struct ColumnDescriptor: Codable, Sendable {
     self.missingValue = missingValue
     self.collation = collation
     self.comment = comment
+  }
+
+  /// Ends the use of `missingValue`, because a rewrite stores it in the rows. It cannot be remembered if the column's type changes.
+  package mutating func retireMissingValue(isRemembered: Bool) {
+    copiedMissingValue = isRemembered ? missingValue ?? copiedMissingValue : nil
+    missingValue = nil
   }
 }
 

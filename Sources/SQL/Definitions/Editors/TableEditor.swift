@@ -187,8 +187,11 @@ struct TableEditor {
     _ old: TableDescriptor, as table: inout TableDescriptor, values: (ids: [ColumnID], list: [Expression])? = nil
   ) throws {
     try replaceStorage(of: &table, retiring: old)
-    // The copy stores these values in the rows.
-    for position in table.columns.indices { table.columns[position].missingValue = nil }
+    let hasEarlierCopy = table.lastCopy != nil
+    for (position, column) in table.columns.enumerated() {
+      let keepsType = old.columns.contains { $0.id == column.id && $0.type == column.type }
+      table.columns[position].retireMissingValue(isRemembered: hasEarlierCopy && keepsType)
+    }
     let new = table
     let rowCount = try DefinitionWriter(editor.transaction).rowsWritten(to: new.oid) {
       try editor.rebuilder.copy(old, to: new, values: values)

@@ -56,6 +56,7 @@ struct PartitionDifferences {
     expected.generation = column.generation
     // These affect neither the values that a row has nor those that it may have.
     expected.missingValue = column.missingValue
+    expected.copiedMissingValue = column.copiedMissingValue
     expected.hints = column.hints
     expected.isOnlyInherited = column.isOnlyInherited
     expected.comment = column.comment

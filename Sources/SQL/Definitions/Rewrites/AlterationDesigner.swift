@@ -156,7 +156,7 @@ struct AlterationDesigner {
           "an online change of identity column \"\(column.name)\" other than to a wider integer")
       }
       // It has the old type. A partitioned table keeps its storage, so nothing else would clear it.
-      altered.new.columns[position].missingValue = nil
+      altered.new.columns[position].retireMissingValue(isRemembered: false)
       let value = Self.withoutAssignedModifier(retyping.values[position])
       altered.conversions.append(.init(column: column.name, value: try retyping.binder.stored(value)))
       if !retyping.keepsValues(at: position) || column.collation != old.columns[position].collation {

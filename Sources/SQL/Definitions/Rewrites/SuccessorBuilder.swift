@@ -46,7 +46,7 @@ final class SuccessorBuilder {
 
   /// Gives a table and its indexes empty key-value storage. The copy will store the values that old rows lack.
   func createStorage(for table: inout TableDescriptor) throws {
-    for position in table.columns.indices { table.columns[position].missingValue = nil }
+    for position in table.columns.indices { table.columns[position].retireMissingValue(isRemembered: true) }
     guard !isTrial else { return }
     try editor.createStorage(for: &table)
     try table.primaryKey?.refreshCollators()

@@ -91,8 +91,6 @@ final class FeedSources {
   private var existing: [DatabaseDescriptor]?
   /// By the name of the database's catalog and the table's OID. Never iterated.
   private var latestSources: [String: [OID: FeedSource]] = [:]
-  /// The results of `columnsWithMissingValues`, with the same keys. Never iterated.
-  private var formerColumns: [String: [OID: [ColumnDescriptor]]] = [:]
   /// False for the later pages of one table's feed, whose cursor is known not to precede a copy. `FeedSource.start` is then not read for one.
   private let findsStartsOfCopies: Bool
 
@@ -182,27 +180,6 @@ final class FeedSources {
       }
     }
     return last
-  }
-
-  /// Returns the columns that had a `missingValue` when an online rewrite replaced a table's storage. The rewrite has stored those values in
-  /// the copied rows, and removed them from the descriptor. It reads all records.
-  func columnsWithMissingValues(formerlyOf source: FeedSource) throws -> [ColumnDescriptor] {
-    let table = source.table.descriptor
-    guard table.lastCopy != nil else { return [] }
-    if let known = formerColumns[source.database.catalogName]?[table.oid] { return known }
-    call.node.leaveLane()
-    let columns: [ColumnDescriptor] = try reading(source.database) { transaction in
-      var found: [ColumnDescriptor] = []
-      try transaction.storage.scan(transaction.catalogTable().retired, .never) { rows in
-        for row in rows {
-          let record = try RetiredTable(json: Array(KeyValueTable.value(in: row.row)))
-          if record.table.oid == table.oid { found += record.resolvedTable.columns.filter { $0.missingValue != nil } }
-        }
-      }
-      return found
-    }
-    formerColumns[source.database.catalogName, default: [:]][table.oid] = columns
-    return columns
   }
 
   /// Whether the link has brought the exchange that published a copy. That remains so after this cluster has become the primary.

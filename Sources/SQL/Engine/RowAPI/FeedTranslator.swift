@@ -185,7 +185,7 @@ final class FeedTranslator {
       let holder = shown.catalog.table(storedIn: stored.name),
       let ids = shown.catalog.columnIDs(of: holder, inAncestor: shown.table.descriptor.oid)
     {
-      let mapping = try ColumnMapping(of: holder, ids: ids, to: shown, sources, call.statement)
+      let mapping = try ColumnMapping(of: holder, ids: ids, to: shown, call.statement)
       return StoredRows(mapping, in: stored, shownAs: shown, from: nil, to: shown.end?.timestamp)
     }
     guard let shown, let own = try sources.source(stored) else {
@@ -203,7 +203,7 @@ final class FeedTranslator {
     guard let ids = own.columnIDs(in: table.oid) else {
       throw Problem.cursorTooOld(because: "the partitions of table \(table.name) have changed")
     }
-    return try ColumnMapping(of: holder, ids: ids, to: shown, sources, call.statement)
+    return try ColumnMapping(of: holder, ids: ids, to: shown, call.statement)
   }
 
   /// Returns the cursor with which the next call gets the remaining events of a page.

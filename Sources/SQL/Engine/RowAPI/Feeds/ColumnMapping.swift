@@ -28,10 +28,7 @@ struct ColumnMapping {
   }
 
   /// `ids` has the id in `source` of each column of `stored`.
-  init(
-    of stored: TableDescriptor, ids: [UInt16], to source: FeedSource, _ sources: FeedSources,
-    _ statement: StatementContext
-  ) throws {
+  init(of stored: TableDescriptor, ids: [UInt16], to source: FeedSource, _ statement: StatementContext) throws {
     var readable = stored
     var shown = source.table.descriptor
     var isConverted = false
@@ -41,7 +38,7 @@ struct ColumnMapping {
       let isInPlace = index < ids.count && ids[index] == column.id
       if !isInPlace { isAligned = false }
       guard let position = isInPlace ? index : ids.firstIndex(of: column.id) else {
-        found.append(.added(try Self.value(ofAdded: column, in: source, sources)))
+        found.append(.added(try Self.value(ofAdded: column)))
         continue
       }
       found.append(.stored(position: position))
@@ -66,17 +63,9 @@ struct ColumnMapping {
   }
 
   /// Returns the value that the existing rows got when a column was added. It is null if a rewrite has converted the column since.
-  private static func value(ofAdded column: ColumnDescriptor, in source: FeedSource, _ sources: FeedSources) throws
-    -> Datum
-  {
-    var original = column
-    if column.missingValue == nil {
-      let former = try sources.columnsWithMissingValues(formerlyOf: source)
-      original = former.first(where: { $0.id == column.id }) ?? column
-    }
-    let type = presentType(of: original, becoming: column, in: source)
-    guard let cell = original.missingValue, Cast.preservesValues(from: type, to: column.type) else { return .null }
-    return try RowCodec.value(owning: cell, type)
+  private static func value(ofAdded column: ColumnDescriptor) throws -> Datum {
+    guard let cell = column.missingValue ?? column.copiedMissingValue else { return .null }
+    return try RowCodec.value(owning: cell, column.type)
   }
 
   /// Returns the values of the columns of `table` for a row of `holder`.
