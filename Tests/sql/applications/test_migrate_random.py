@@ -47,8 +47,9 @@ class PlantedFaults(unittest.TestCase):
         self.assert_finds("error without a cause: (found differences|the subscription is stopped)", "copy_data = true", "copy_data = false")
 
     def test_rows_that_are_neither_replicated_nor_compared(self):
+        # Only deletions are published. An insertion could meet a row that should be gone, and would then stop the subscription.
         self.assert_finds("silent difference in rows", r"^(COPY \(SELECT .*)(\) TO STDOUT)|^(CREATE PUBLICATION \w+)$",
-                          lambda match: f"{match[3]} WITH (publish = 'insert')" if match[3] else f"{match[1]} LIMIT 0{match[2]}")
+                          lambda match: f"{match[3]} WITH (publish = 'delete')" if match[3] else f"{match[1]} LIMIT 0{match[2]}")
 
     def test_a_slot_that_is_left_behind(self):
         self.assert_finds("the migration has left objects", r"^(SELECT 1 FROM pg_replication_slots WHERE slot_name = '\w+')( LIMIT 1)", r"\1 AND false\2")
