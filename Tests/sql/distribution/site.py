@@ -71,16 +71,18 @@ class Site:
         """Returns the output of a command that succeeds. The time limit starts again whenever `progress` returns another value."""
         access = ["--endpoints", self.cluster.url(self.node, ""), "--ca", f"{self.cluster.path}/ca/nodes.pem", "--token", self.cluster.token]
         command = f"fscluster {' '.join(arguments)}"
-        with tempfile.TemporaryFile("w+") as output:
-            process = subprocess.Popen([FSCLUSTER, *arguments, *access], stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
+        # A slow command reports its progress on the standard error.
+        with tempfile.TemporaryFile("w+") as output, tempfile.TemporaryFile("w+") as messages:
+            process = subprocess.Popen([FSCLUSTER, *arguments, *access], stdin=subprocess.DEVNULL, stdout=output, stderr=messages)
             try:
                 self.eventually(f"{command} ends", lambda: require(process.poll() is not None, progress() or "it is running"), progress=progress)
             finally:
                 process.kill()
                 process.wait()
             output.seek(0)
-            text = output.read()
-        require(process.returncode == 0, f"{command} exited with {process.returncode}:\n{text}")
+            messages.seek(0)
+            text, errors = output.read(), messages.read()
+        require(process.returncode == 0, f"{command} exited with {process.returncode}:\n{text}{errors}")
         return text
 
     def eventually(self, what, check, has_failed=lambda: None, progress=lambda: None):
