@@ -28,10 +28,15 @@ class RandomMigrations(unittest.TestCase):
 class PlantedFaults(unittest.TestCase):
     """The relay rewrites the statements of the command."""
 
-    def assert_finds(self, kinds, pattern, replacement):
-        with Servers(1) as servers, self.assertRaises(Failure) as caught:
-            for seed in range(1, 11):
-                Scenario(servers, seed, lambda statement: re.sub(pattern, replacement, statement, flags=re.DOTALL)).run()
+    def assert_finds(self, kinds, pattern, replacement, inconclusive=None):
+        """A failure whose kind contains `inconclusive` has come before the check in question, so the search continues on new servers."""
+        seeds = iter(range(1, 11))
+        while True:
+            with Servers(1) as servers, self.assertRaises(Failure) as caught:
+                for seed in seeds:
+                    Scenario(servers, seed, lambda statement: re.sub(pattern, replacement, statement, flags=re.DOTALL)).run()
+            if inconclusive is None or inconclusive not in caught.exception.kind:
+                break
         self.assertRegex(caught.exception.kind, kinds)
 
     def test_a_fence_that_stays_open(self):
@@ -47,9 +52,10 @@ class PlantedFaults(unittest.TestCase):
         self.assert_finds("error without a cause: (found differences|the subscription is stopped)", "copy_data = true", "copy_data = false")
 
     def test_rows_that_are_neither_replicated_nor_compared(self):
-        # Only deletions are published. An insertion could meet a row that should be gone, and would then stop the subscription.
+        # Depending on timing, an insertion can meet a row that should be gone.
         self.assert_finds("silent difference in rows", r"^(COPY \(SELECT .*)(\) TO STDOUT)|^(CREATE PUBLICATION \w+)$",
-                          lambda match: f"{match[3]} WITH (publish = 'delete')" if match[3] else f"{match[1]} LIMIT 0{match[2]}")
+                          lambda match: f"{match[3]} WITH (publish = 'insert')" if match[3] else f"{match[1]} LIMIT 0{match[2]}",
+                          inconclusive="the subscription is stopped")
 
     def test_a_slot_that_is_left_behind(self):
         self.assert_finds("the migration has left objects", r"^(SELECT 1 FROM pg_replication_slots WHERE slot_name = '\w+')( LIMIT 1)", r"\1 AND false\2")
