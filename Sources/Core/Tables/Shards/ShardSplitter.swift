@@ -19,7 +19,10 @@ package final class ShardSplitter {
     let tally: SplitTally?
   }
 
-  private static let stepBytes = 512 << 10
+  /// What one step reads of the rows that are not counted yet.
+  private static let countedBytesPerStep = 512 << 10
+  /// What one step copies. Old versions can be so small that this is several thousand entries, which must fit into a turn.
+  private static let copiedBytesPerStep = 128 << 10
 
   package let child: ShardID
   /// Fills the tree of the child's local replica. Nil if no replica is waiting for the rows, which are then discarded.
@@ -74,8 +77,9 @@ package final class ShardSplitter {
     guard !tally.isComplete else { return true }
     let countedBefore = tally.totals.count
     defer { rowsRead += Int(tally.totals.count - countedBefore) }
+    let shard = ShardView(state: parent, store: store)
     do throws(PageMissing) {
-      try tally.read(until: tally.progress + Int64(Self.stepBytes), in: ShardView(state: parent, store: store))
+      try tally.read(until: tally.progress + Int64(Self.countedBytesPerStep), in: shard)
     } catch { throw .missing(error) }
     return tally.isComplete
   }
@@ -85,9 +89,9 @@ package final class ShardSplitter {
     guard let copy else { return true }
     let readBefore = copy.entriesRead
     defer { entriesCopied += copy.entriesRead - readBefore }
-    do throws(SplitCopy.Stall) { return try copy.step(store, bytesMax: Self.stepBytes) && copy.hasReadAll } catch {
-      throw error.failure
-    }
+    do throws(SplitCopy.Stall) {
+      return try copy.step(store, bytesMax: Self.copiedBytesPerStep) && copy.hasReadAll
+    } catch { throw error.failure }
   }
 
   /// Returns the entry that defines the table, if the parent's tree has one.
