@@ -53,6 +53,9 @@ class TextSearch(unittest.TestCase):
                 with self.subTest(query):
                     self.assertEqual(self.server.require(query).rows, expected.require(query).rows)
 
+    def test_an_unknown_weight_is_no_internal_error(self):
+        self.assertEqual(self.server.run("select setweight('a:1', 'e')").state, "22023")
+
     @marks.observes("plans")
     def test_an_index_follows_a_change_of_its_dictionary(self):
         self.server.require("""

@@ -31,7 +31,7 @@ extension FunctionTable {
     }
     add("strip", [.tsvector], .tsvector) { call in try edit(call[0]) { _ in [] } }
     add("setweight", [.tsvector, .byte, .textArray], .tsvector, optional: 1) { call in
-      let weight = try weight(call[1], orThrow: .internalError)
+      let weight = try weight(call[1])
       let chosen: Set<Datum>? = call.optional(2).map { Set($0.array.elements) }
       return try edit(call[0]) { entry in
         guard chosen?.contains(.bytes(entry.lexeme)) ?? true else { return entry.positions }
@@ -45,7 +45,7 @@ extension FunctionTable {
       }
     }
     add("ts_filter", [.tsvector, SQLType.byte.builtInArray], .tsvector) { call in
-      let weights = Set(try call[1].array.elements.map { try weight($0, orThrow: .invalidParameterValue) })
+      let weights = Set(try call[1].array.elements.map { try weight($0) })
       return try edit(call[0]) { entry in
         let kept = entry.positions.filter { weights.contains($0.weight) }
         return kept.isEmpty ? nil : kept
@@ -113,10 +113,10 @@ private func edit(_ value: Datum, _ positions: (TSVector.Entry) -> [TSVector.Pos
   return try vector.datum()
 }
 
-private func weight(_ letter: Datum, orThrow state: SQLState) throws -> UInt8 {
+private func weight(_ letter: Datum) throws -> UInt8 {
   guard !letter.isNull else { throw SQLError(.nullValueNotAllowed, "weight array may not contain nulls") }
   guard let weight = letter.bytes.first.flatMap(TSVector.weight(of:)) else {
-    throw SQLError(state, "unrecognized weight: \"\(letter.string)\"", hint: "Use A, B, C or D.")
+    throw SQLError(.invalidParameterValue, "unrecognized weight: \"\(letter.string)\"", hint: "Use A, B, C or D.")
   }
   return weight
 }
