@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSTables
 
 /// Allocates strictly increasing timestamps for commands. They become the versions of rows.
 ///
@@ -10,12 +11,11 @@ import FSPrimitives
 /// The unused rest of a window is discarded when the next one begins. A cluster that recovers from losing its majority
 /// cannot know what the majority had committed, so each generation's windows start 2^32 entries later.
 struct TimestampOracle {
-  private static let windowBits: UInt64 = 20
+  private static var windowBits: UInt64 { UInt64(halfCount.trailingZeroBitCount + 1) }
   /// The most timestamps that one request can take.
   static let countMax = Operation.timestampsMax
 
-  /// `LinkRecord.isForeign` tests this bit.
-  private static let halfCount: UInt64 = 1 << (windowBits - 1)
+  private static var halfCount: UInt64 { LinkRecord.upperHalfBit }
 
   private var isUpperHalf = false
   private var term = Term.zero

@@ -83,8 +83,8 @@ package struct LinkRecord: Hashable, Sendable {
   /// The subscription that retains a primary's changes for its standby.
   package static let subscription = "fs_link"
   package static let standardSequenceMargin: UInt32 = 100_000
-  /// It is set in the upper half of each window of `TimestampOracle`.
-  private static let upperHalfBit: UInt64 = 1 << 19
+  /// The bit that is set in the upper half of each window of timestamps, and so the size of a half. `TimestampOracle` derives its windows from it.
+  package static let upperHalfBit: UInt64 = 1 << 19
 
   /// Whether only the other cluster can have issued the timestamp. A checkpoint may be one below an issued timestamp.
   package func isForeign(_ timestamp: Timestamp) -> Bool {
