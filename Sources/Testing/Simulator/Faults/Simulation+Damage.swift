@@ -67,4 +67,13 @@ extension Simulation {
     changed[place + Self.padding.count / 2] ^= 1
     return changed
   }
+
+  /// Returns a response without the changes of `tampered`. A replica serves a changed row until the comparison of the replicas finds it.
+  static func repaired(_ response: [UInt8]) -> [UInt8] {
+    var changed = padding
+    changed[padding.count / 2] ^= 1
+    var repaired = response
+    while let place = Workload.firstRange(of: changed, in: repaired[...]) { repaired[place + padding.count / 2] ^= 1 }
+    return repaired
+  }
 }

@@ -204,11 +204,11 @@ extension Simulation {
     var rows: ArraySlice<UInt8>
     var isWhole: Bool
 
-    init(snapshot: Timestamp, _ reply: NodeReply) {
+    init(snapshot: Timestamp, body: [UInt8], isWhole: Bool) {
       self.snapshot = snapshot
-      isWhole = reply.cursor == nil
+      self.isWhole = isWhole
       let end = isWhole ? "]}" : "],\"cursor\""
-      rows = Workload.firstRange(of: Array(end.utf8), in: reply.body[...]).map { reply.body[..<$0] } ?? reply.body[...]
+      rows = Workload.firstRange(of: Array(end.utf8), in: body[...]).map { body[..<$0] } ?? body[...]
     }
 
     /// Returns whether two scans at the same timestamp agree on the range that both cover.
@@ -220,11 +220,16 @@ extension Simulation {
 
   private static let recordedScansMax = 64
 
+  private func scan(at snapshot: Timestamp, _ reply: NodeReply) -> RecordedScan {
+    let body = traits.hasBadMemory ? Self.repaired(reply.body) : reply.body
+    return RecordedScan(snapshot: snapshot, body: body, isWhole: reply.cursor == nil)
+  }
+
   /// Records scans and checks repeated ones. A scan at a recorded timestamp must return the same rows or be too old,
   /// regardless of crashes and leader changes.
   private func checkRepeatableRead(_ reply: NodeReply, client: Int, isScan: Bool) {
     guard let timestamp = clients[client].snapshot else {
-      if isScan, let snapshot = reply.snapshot { remember(RecordedScan(snapshot: snapshot, reply)) }
+      if isScan, let snapshot = reply.snapshot { remember(scan(at: snapshot, reply)) }
       return
     }
     let isPinned = pinned.contains { $0.snapshot == timestamp && now < $0.until }
@@ -237,14 +242,14 @@ extension Simulation {
       if isPermanent { fail("a returned timestamp is valid for reads", "\(timestamp): \(problem.detail)") }
       return
     }
-    guard let scan = recordedScans.first(where: { $0.snapshot == timestamp }) else {
-      return remember(RecordedScan(snapshot: timestamp, reply))
+    guard let first = recordedScans.first(where: { $0.snapshot == timestamp }) else {
+      return remember(scan(at: timestamp, reply))
     }
     counters.count(isPinned ? .pinnedRead : .snapshotRead)
-    if !scan.agrees(with: RecordedScan(snapshot: timestamp, reply)) || reply.snapshot != timestamp {
+    if !first.agrees(with: scan(at: timestamp, reply)) || reply.snapshot != timestamp {
       fail(
         "historical reads are repeatable",
-        "\(timestamp): \(String(decoding: scan.rows, as: UTF8.self)), later \(String(decoding: reply.body, as: UTF8.self))"
+        "\(timestamp): \(String(decoding: first.rows, as: UTF8.self)), later \(String(decoding: reply.body, as: UTF8.self))"
       )
     }
   }
