@@ -21,6 +21,8 @@ LITERAL = re.compile(r"""(?<![\w$.])\d+(?:\.\d+)?(?![\w.])|(?<!\w)'(?:[^']|'')*'
 BOUNDARIES = ["0", "1", "2", "32768", "2147483647", "2147483648", "9223372036854775808", "0.5"]
 # A large number in one of these takes long, or is not a value.
 EXPENSIVE = re.compile(r"repeat|pad|generate_series|recursive|array_fill|\^|power|factorial|round|trunc|exp|char\(|:")
+# Only the samples of no rows and of all rows are predictable.
+SAMPLE = re.compile(r"tablesample \w+ \($")
 VARIANTS = 4
 
 
@@ -32,6 +34,8 @@ def vary(statement, chance, strings):
         text = match[0]
         if chance.random() * count > 2:
             return text
+        if SAMPLE.search(statement, 0, match.start()):
+            return chance.choice(["0", "100"])
         if text.startswith("'"):
             return chance.choice(strings[form(text)] or [text])
         if chance.random() < 0.2 and not EXPENSIVE.search(statement.replace("::", "")):
