@@ -207,6 +207,16 @@ def order_of_a_missing_privilege_and_another_error(difference):
 
 
 @rule(Remedy.NONE)
+def order_of_a_foreign_child_and_a_violated_check(difference):
+    """FileStore validates the rows of a table before it visits the children, and so before it finds a child that the role does not own."""
+    if difference.states != ("23514", "42501") or not difference.step_has("^alter table .* check"):
+        return False
+    validated = re.search(r'of relation "(\w+)" is violated', difference.ours.message)
+    denied = re.fullmatch(r"must be owner of table (\w+)", difference.theirs.message)
+    return bool(validated and denied) and validated[1] != denied[1] and not difference.step_has(rf"^alter table (only )?(\w+\.)?{denied[1]} ")
+
+
+@rule(Remedy.NONE)
 def order_of_a_missing_privilege_and_an_invalid_constant(difference):
     """PostgreSQL converts the constants of a statement before it checks the privileges."""
     if difference.states[:1] != ("42501",) or not difference.ours.message.startswith("permission denied"):
@@ -374,6 +384,23 @@ def detachment_of_a_directly_referenced_partition(difference):
 
 
 @rule(Remedy.END)
+def implied_check_of_a_concurrent_detachment(difference):
+    """PostgreSQL adds no check if the table's constraints imply the bound of the partition (Docs/SQL/Partitioning.md)."""
+    if difference.symptom() != "catalog of relations, property 11":
+        return False
+    detached = re.findall(r"detach partition (?:\w+\.)?(\w+) concurrently", "\n".join(difference.history))
+    ours, theirs = difference.ours[0], difference.theirs[0]
+    return ours[0].split(".")[-1] in detached and int(ours[11]) == int(theirs[11]) + 1
+
+
+@rule(Remedy.OMIT_STEP)
+def copy_of_a_partitioned_table_with_policies(difference):
+    """PostgreSQL 15 turns it into a query that omits the partitions, and so returns no rows instead of the usual error (Docs/SQL.md)."""
+    is_refused = difference.states == ("42809", None) and "cannot copy from partitioned table" in difference.ours.message
+    return is_refused and difference.theirs.tag == "COPY 0" and difference.history_has("row level security")
+
+
+@rule(Remedy.END)
 def check_of_a_concurrent_detachment_on_another_column(difference):
     """PostgreSQL 15 copies that check to a subpartition with its parent's column numbers (findings/postgres-concurrent-detach-checks-wrong-column.sh)."""
     if difference.symptom() != "catalog of constraints, property 1":
@@ -452,9 +479,11 @@ def columns_of_invalid_key(difference, name):
 
 
 def updates_other_columns(statement, columns):
-    """Returns whether the statement is an UPDATE whose assignments name none of the columns."""
-    assignments = re.sub("'[^']*'", "", statement).partition(" set ")[2].rsplit(" where ", 1)[0]
-    return statement.startswith("update ") and columns.isdisjoint(re.findall(r"\w+", assignments))
+    """Returns whether the statement is an UPDATE that assigns to the columns at most the numbers that its condition requires."""
+    assignments, *condition = re.sub("'[^']*'", "", statement).partition(" set ")[2].rsplit(" where ", 1)
+    required = condition[0].split(" and ") if condition and re.fullmatch(r"\w+ = \d+( and \w+ = \d+)*", condition[0]) else []
+    changes = " ".join(assignment for assignment in assignments.split(", ") if assignment not in required)
+    return statement.startswith("update ") and columns.isdisjoint(re.findall(r"\w+", changes))
 
 
 @rule(Remedy.END)
@@ -470,12 +499,13 @@ def moved_rows_in_a_transition_table_of_merge(difference):
 
 @rule(Remedy.END)
 def generated_name_of_a_copied_index(difference):
-    """PostgreSQL names a copy after the former names of renamed columns, and names a partition's index anew when a type changes (Docs/SQL.md)."""
+    """PostgreSQL names a copy after the former names of columns and functions, and names a partition's index anew when a type changes (Docs/SQL.md)."""
     if difference.aspect != "catalog of relations" or bool(difference.ours) == bool(difference.theirs):
         return False
     name, kind, *_ = (difference.ours or difference.theirs)[0]
     ours, theirs = (collections.Counter(row[1:] for row in rows) for rows in difference.whole)
-    is_copied = difference.history_has("rename column") and difference.history_has(r"partition by|like .*including (indexes|all)")
+    is_renamed = difference.history_has("rename column|^alter (function|routine) .* rename to")
+    is_copied = is_renamed and difference.history_has(r"partition by|like .*including (indexes|all)")
     is_rebuilt = difference.history_has("partition by") and difference.history_has(r"alter column \w+ type")
     return kind in "iI" and ours == theirs and (is_copied or is_rebuilt)
 
@@ -500,7 +530,11 @@ def adopted_index_with_another_order(difference):
 
 @rule(Remedy.END)
 def inherited_check_whose_column_the_parent_has_dropped(difference):
-    """If the child keeps the column and the check, PostgreSQL still counts the parent's check, which is gone."""
+    """If the child keeps the column and the check, PostgreSQL still counts the parent's check, which is gone. So it refuses to drop the child's."""
+    if refused := difference.states == (None, "42P16") and re.match(r'cannot drop inherited constraint "(\w+)" of relation "(\w+)"', difference.theirs.message):
+        return difference.history_has("drop column") and not difference.ask(
+            f"select from pg_constraint join pg_inherits on inhparent = conrelid join pg_class child on child.oid = inhrelid "
+            f"where conname = '{refused[1]}' and child.relname = '{refused[2]}'")
     if difference.symptom() != "catalog of constraints, property 4" or not difference.ours[0][1].startswith("CHECK"):
         return False
     return int(difference.ours[0][4]) < int(difference.theirs[0][4]) and difference.history_has("drop column") and difference.history_has("inherit")
@@ -517,6 +551,23 @@ def incomplete_index_after_a_change_of_a_type(difference):
         # The generated name of the index begins with that of its table.
         steps_in_order += rf".* detach partition (\w+\.)?{name.split('.')[-1].split('_')[0]}\b"
     return re.search(steps_in_order, "\n".join(difference.history), re.DOTALL)
+
+
+@rule(Remedy.END)
+def incomplete_index_without_partitions_after_a_change_of_a_type(difference):
+    """PostgreSQL creates the index again, and so it becomes valid if no partition is left (Docs/SQL/Partitioning.md)."""
+    if difference.symptom() != "catalog of indexes, property 2" or difference.ours[0][2] != "f":
+        return False
+    return re.search(rf"index {difference.ours[0][0].split('.')[-1]} on only .*alter column \w+ type", "\n".join(difference.history), re.DOTALL)
+
+
+@rule(Remedy.END)
+def constraint_of_a_renamed_trigger(difference):
+    """PostgreSQL names the constraint in a new partition after the trigger, and FileStore after the parent's constraint (Docs/SQL/Triggers.md)."""
+    if difference.symptom() != "catalog of constraints, surplus object" or difference.ours[0][1] != "TRIGGER":
+        return False
+    ours, theirs = (collections.Counter((row[0].split()[0], *row[1:]) for row in rows) for rows in difference.whole)
+    return ours == theirs and difference.history_has(rf"^alter trigger {difference.ours[0][0].split()[-1]} .* rename to")
 
 
 @rule(Remedy.END)
@@ -1084,7 +1135,10 @@ def old_row_under_a_root_without_a_key(difference):
 def writes_before_a_table_is_published(difference):
     """The earlier writes of a transaction that publishes a table, or attaches it to a published one, can be sent too (Docs/SQL/Publications.md)."""
     write_then_publication = r"\b(insert|update|delete|merge|copy|call|truncate|fn\d)\b.*(alter publication|attach partition|set schema)"
-    return difference.aspect == "slot" and not difference.theirs and re.search(write_then_publication, " ".join(difference.transaction))
+    if difference.aspect != "slot" or not re.search(write_then_publication, " ".join(difference.transaction)):
+        return False
+    # The net effect is an update if an earlier write has freed the key of an inserted row.
+    return all(": I: " in change and change.replace(": I: ", ": U: ", 1) in difference.ours for change in difference.theirs)
 
 
 @rule(Remedy.NONE)
