@@ -36,6 +36,30 @@ class ApplyDelay(Case):
     def delays(self, node):
         return [one for one in self.database.client.via(node).call("GET", "/v1/warnings").json["warnings"] if one["kind"] == "apply-delay"]
 
+    def work_that_waits(self, leader, slow, update):
+        """Restarts the follower, stalls its reads of pages, and runs the update. Returns the work that has then waited for 5 s."""
+        self.cluster.kill(slow)
+        self.cluster.start(slow)
+        self.cluster.wait_ready(slow)
+        self.cluster.wait_equal(leader)
+        # A node that cannot read the catalog in time uses the names that it has cached.
+        for node in NODES:
+            with postgres.connect(self.cluster, node, dbname="shop") as session:
+                session.execute("select * from orders where false")
+        self.cluster.wait(lambda: not self.delays(leader), "no delay is reported")
+        self.inject(slow, page_read_delay="60000ms")
+        with postgres.connect(self.cluster, leader, dbname="shop") as session:
+            session.execute(update)
+
+        def waiting():
+            metrics = self.metrics(slow)
+            series = 'apply_lasting_delay_seconds{{work="{}",resource="page-reads"}}'
+            return [work for work in ("write", "garbage-collection") if metrics.get(series.format(work), 0) >= 5]
+
+        # A brief delay during the restart can belong to the same report, which then appears before the update has waited for 5 s.
+        self.cluster.wait(waiting, "a command has waited for 5 s", pause=0.2)
+        return waiting()[0]
+
     def test_a_follower_that_waits_for_its_disk_is_named_with_the_table_and_the_work(self):
         with postgres.connect(self.cluster) as session:
             session.execute("create database shop")
@@ -53,23 +77,11 @@ class ApplyDelay(Case):
             checkpoints = self.metrics(slow)["checkpoints_total"]
             self.database.detach(f"shop.public.{table}")
             self.cluster.wait(lambda: self.metrics(slow)["checkpoints_total"] > checkpoints, "the follower has a checkpoint")
-        self.cluster.stop(slow)
-        self.cluster.start(slow)
-        self.cluster.wait_ready(slow)
-        self.cluster.wait_equal(leader)
-        # A node that cannot read the catalog in time uses the names that it has cached.
-        for node in NODES:
-            with postgres.connect(self.cluster, node, dbname="shop") as session:
-                session.execute("select * from orders where false")
-        self.cluster.wait(lambda: not self.delays(leader), "no delay is reported")
+        # A collection of garbage can meet the slow disk before the update does, and is then rightly named instead.
+        # The next attempt updates other pages, because the follower loads those of the last one when it catches up.
+        attempts = (self.work_that_waits(leader, slow, f"update orders set body = 'y' where id / 100 = {block}") for block in (2, 9, 16))
+        self.assertEqual(next((work for work in attempts if work != "garbage-collection"), None), "write")
         self.assertGreater(sum(value for series, value in self.metrics(leader).items() if series.startswith("apply_delay_seconds_count")), 0)
-
-        self.inject(slow, page_read_delay="60000ms")
-        with postgres.connect(self.cluster, leader, dbname="shop") as session:
-            session.execute("update orders set body = 'y' where id % 100 = 0")
-        # A brief delay during the restart can belong to the same report, which then appears before the update has waited for 5 s.
-        lasting = 'apply_lasting_delay_seconds{work="write",resource="page-reads"}'
-        self.cluster.wait(lambda: self.metrics(slow).get(lasting, 0) >= 5, "the update has waited for 5 s", pause=0.2)
         self.assertGreaterEqual(self.metrics(slow)["apply_oldest_age_seconds"], 5)
         cause = (rf"n{slow} is \d+ s behind in applying the log of shard \d+ of database shop, .* "
                  r"It is applying writes in table shop.public.orders, and waits for page reads\.")
