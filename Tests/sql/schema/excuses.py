@@ -499,7 +499,7 @@ def moved_rows_in_a_transition_table_of_merge(difference):
 
 @rule(Remedy.END)
 def generated_name_of_a_copied_index(difference):
-    """PostgreSQL names a copy after the former names of columns and functions, and names a partition's index anew when a type changes (Docs/SQL.md)."""
+    """PostgreSQL names a copy after the former names of columns and functions, and names a partition's index again when a type changes (Docs/SQL.md)."""
     if difference.aspect != "catalog of relations" or bool(difference.ours) == bool(difference.theirs):
         return False
     name, kind, *_ = (difference.ours or difference.theirs)[0]
