@@ -207,7 +207,7 @@ def order_of_a_missing_privilege_and_another_error(difference):
 
 
 @rule(Remedy.NONE)
-def order_of_a_foreign_child_and_a_violated_check(difference):
+def order_of_a_child_of_another_owner_and_a_violated_check(difference):
     """FileStore validates the rows of a table before it visits the children, and so before it finds a child that the role does not own."""
     if difference.states != ("23514", "42501") or not difference.step_has("^alter table .* check"):
         return False
@@ -532,7 +532,8 @@ def adopted_index_with_another_order(difference):
 def inherited_check_whose_column_the_parent_has_dropped(difference):
     """If the child keeps the column and the check, PostgreSQL still counts the parent's check, which is gone. So it refuses to drop the child's."""
     if refused := difference.states == (None, "42P16") and re.match(r'cannot drop inherited constraint "(\w+)" of relation "(\w+)"', difference.theirs.message):
-        return difference.history_has("drop column") and not difference.ask(
+        # `ask` cannot see a parent's check that the open transaction has added.
+        return len(difference.transaction) <= 1 and difference.history_has("drop column") and not difference.ask(
             f"select from pg_constraint join pg_inherits on inhparent = conrelid join pg_class child on child.oid = inhrelid "
             f"where conname = '{refused[1]}' and child.relname = '{refused[2]}'")
     if difference.symptom() != "catalog of constraints, property 4" or not difference.ours[0][1].startswith("CHECK"):
