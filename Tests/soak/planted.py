@@ -14,7 +14,7 @@ EXPECTED = (
     ("audit", "changed"), ("descriptors", "n1: sockets on its own port"), ("locks", "row_locks"), ("snapshots", "snapshots_pinned"),
     ("triggers", "wrong total"), ("partitions", "nights after"), ("exclusion", "overlap"), ("policies", "sees"),
     ("notifications", "follows visit"), ("slot", "follows visit"), ("slot", "copy of the stays"),
-    ("groups", "have the cash"), ("groups", "wrong rows"), ("caches", "removed product"),
+    ("groups", "have the cash"), ("groups", "wrong rows"), ("caches", "removed product"), ("consistency", "missing-entry"),
 )
 STORAGE = {"fs-schema": "fs_storage"}
 

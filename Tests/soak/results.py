@@ -13,6 +13,7 @@ CHECKS = {
     "writes": "No acknowledged write is lost, and no rejected write appears",
     "invariants": "Every snapshot satisfies the invariants of the transactions",
     "indexes": "Every index has exactly the rows of its table",
+    "consistency": "`fscluster check` finds no problem",
     "feed": "The change feed has every change, once and in order",
     "triggers": "Triggers fire once for each committed change",
     "partitions": "A row that moves between partitions exists once, and loses no update",

@@ -1,6 +1,7 @@
 """The clusters of a run, and waiting for them."""
 
 import asyncio
+import json
 import os
 import pathlib
 import secrets
@@ -128,3 +129,10 @@ class Site(Cluster):
         if process.returncode not in (0, *allow):
             raise Transient(f"{command} exited with {process.returncode}: {errors.decode().strip()[-500:]}")
         return process.returncode, (output + errors if process.returncode else output).decode().strip()
+
+    async def check_consistency(self):
+        """Returns the problems that `fscluster check` finds. Raises `Transient` unless it could check every object."""
+        _, output = await self.fscluster("check", "--json", allow=(3,))
+        problems = json.JSONDecoder().raw_decode(output)[0]["problems"]
+        self.is_damaged = bool(problems)
+        return [f"on the {self.name}, {json.dumps(problem)[:500]}" for problem in problems]

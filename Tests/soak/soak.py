@@ -206,6 +206,7 @@ class Soak:
         check("standby", await self._settle(standby_differences))
         for site in self.sites:
             check("indexes", await tables.index_differences(site))
+            check("consistency", await until(f"check the {site.name}", site.check_consistency))
             check("replicas", await self._settle(lambda: self._unequal_replicas(site), SETTLE))
         await self.operations.verify_restore(state)
         await self.operations.verify_audit_log()
@@ -277,9 +278,13 @@ def main():
             results.check("progress", [str(cause) if isinstance(cause, Stuck) else f"the test itself failed: {cause!r}"])
     finally:
         has_passed = state == "finished" and not (planted.missed(results) if options.plant else results.failed_checks)
-        with contextlib.redirect_stdout(sys.stderr):
-            for site in soak.sites:
-                site.destroy(keep=options.keep or not has_passed and bool(results.failed_checks))
+        for site in soak.sites:
+            try:
+                with contextlib.redirect_stdout(sys.stderr):
+                    site.destroy(keep=options.keep or not has_passed and bool(results.failed_checks))
+            except AssertionError as error:
+                results.check("processes", [f"at the end, on the {site.name}: {error}"])
+                has_passed = False
     if state == "finished":
         # These two record only their failures.
         for name in ("processes", "responses"):
