@@ -54,9 +54,12 @@ extension FuzzTarget {
   }
 
   private static func checkReplyIsReadBack(_ reply: CommandResult) {
+    var expected = reply
+    // The encoding omits why a shard has declined a commit.
+    if case .transaction(let id, .commitDeclined) = reply { expected = .transaction(id, .commitDeclined(.unreported)) }
     do throws(DecodeError) {
       let again = try decode(reply.encoded()) { reader throws(DecodeError) in try CommandResult(from: &reader) }
-      require(again == reply, "a reply survives a round trip")
+      require(again == expected, "the reply \(reply) survives a round trip, but is read as \(again)")
     } catch { fatalError("cannot decode an encoded reply: \(error.message)") }
   }
 
