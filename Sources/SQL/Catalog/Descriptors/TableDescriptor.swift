@@ -234,6 +234,8 @@ package struct TableDescriptor: Codable, Sendable {
   /// Whether the rows are in typed storage with a user's name, which the node can serve by itself. A restore can also put typed rows
   /// in a stored table with a `StorageName`. That table differs from SQL's other storage only in its format.
   package var hasNamedStorage: Bool { fields.value.typedStorage.isSet && !StorageName.isStored(storage) }
+  /// The stored table with the rows, followed by those of the secondary indexes.
+  package var storageNames: [String] { [storage] + indexes.compactMap { $0.storage } }
   /// Where the rows and the indexes are placed (Docs/Decisions/0175). A partitioned table only passes it on to its partitions.
   /// After a change, the table needs new storage.
   package var sharding: Sharding {

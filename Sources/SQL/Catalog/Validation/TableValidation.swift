@@ -150,11 +150,6 @@ extension ObjectReport {
   }
 }
 
-extension TableDescriptor {
-  /// The stored table with the rows, followed by those of the secondary indexes.
-  var storageNames: [String] { [storage] + indexes.compactMap { $0.storage } }
-}
-
 extension ColumnDescriptor {
   func hasType(of other: ColumnDescriptor) -> Bool {
     type.oid == other.type.oid && modifier == other.modifier && collation == other.collation

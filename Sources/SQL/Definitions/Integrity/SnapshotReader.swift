@@ -24,11 +24,6 @@ struct SnapshotReader {
   func databases() throws -> [DatabaseDescriptor] { try read(.standard) { $0.stored.databases } }
 }
 
-extension TableDescriptor {
-  /// The stored tables with the rows and with the entries of the indexes.
-  var storageNames: [String] { [storage] + indexes.compactMap { $0.storage } }
-}
-
 extension SQLError {
   /// Whether the error is about the cluster or the request, and says nothing about the data or the definitions.
   var interruptsCheck: Bool {
