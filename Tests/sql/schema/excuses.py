@@ -753,6 +753,15 @@ def stored_call_in_a_write_without_rows(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def denied_call_in_a_query_without_rows(difference):
+    """FileStore requires EXECUTE for each call in a query, and PostgreSQL not if its planner has removed the scan (Docs/Operating/Access-control.md)."""
+    denied = difference.states == ("42501", None) and re.fullmatch(r"permission denied for function (\w+)", difference.ours.message)
+    if not denied or difference.theirs.tag != "SELECT 0" or not difference.step_has(rf" where .*\b{denied[1]}\("):
+        return False
+    return difference.history_has(rf"^revoke .*\b({denied[1]}|all (functions|routines))\b.* from .*public") and difference.history_has("partition by")
+
+
+@rule(Remedy.OMIT_STEP)
 def generated_column_in_a_replica_identity(difference):
     """A published table with such an identity rejects updates and deletes (Docs/SQL/Publications.md)."""
     if difference.states != ("42P10", None) or "which is in publication" not in difference.ours.message:
