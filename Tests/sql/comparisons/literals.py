@@ -23,6 +23,8 @@ BOUNDARIES = ["0", "1", "2", "32768", "2147483647", "2147483648", "9223372036854
 EXPENSIVE = re.compile(r"repeat|pad|generate_series|recursive|array_fill|\^|power|factorial|round|trunc|exp|char\(|:")
 # Only the samples of no rows and of all rows are predictable.
 SAMPLE = re.compile(r"tablesample \w+ \($")
+# A recursive query would never end if the step of its depth became zero.
+DEPTH_STEP = "depth + "
 VARIANTS = 4
 
 
@@ -32,7 +34,7 @@ def vary(statement, chance, strings):
 
     def replacement(match):
         text = match[0]
-        if chance.random() * count > 2:
+        if chance.random() * count > 2 or statement.endswith(DEPTH_STEP, 0, match.start()):
             return text
         if SAMPLE.search(statement, 0, match.start()):
             return chance.choice(["0", "100"])
