@@ -44,7 +44,8 @@ class Statement:
 
     @property
     def signature(self):
-        found = re.search(r"#\d+", self.text)
+        # The hint `Rows` has the same notation for a count.
+        found = re.search(r"#\d+", re.sub(r"/\*\+.*?\*/", "", self.text))
         return found and found[0]
 
     @property
