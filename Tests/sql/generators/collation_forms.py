@@ -55,8 +55,9 @@ class CollationForms:
 
     def form_collated_key(self):
         key = self.collated_string(*self.collation_choice(), 2)
-        # FileStore cannot repeat a subquery of GROUP BY.
-        repeated = "" if "select" in key else f", nullif({key}, 'a') is null"
+        # FileStore cannot repeat a subquery of GROUP BY. PostgreSQL may not recognize a key with COLLATE once it has converted that to text.
+        can_repeat = "select" not in key and not ("collate" in key and "::varchar" in key)
+        repeated = f", nullif({key}, 'a') is null" if can_repeat else ""
         return self.pick([
             f"select array(select id from words order by {key} {self.pick(['', 'desc'])}, id)",
             f"select min(id), count(*){repeated} from words group by {key}",
