@@ -67,6 +67,21 @@ def new_primary_key_with_the_same_columns(difference):
     return sorted(row[0] for row in columns) == sorted(replaced[2].split(", "))
 
 
+@rule(Remedy.OMIT_STEP)
+def new_primary_key_after_an_omitted_step(difference):
+    """The statement that stands for the job drops the former key by its name, which an omitted step should have given it."""
+    replaced = re.search(r"^alter table \S+ drop constraint (\w+), .*fs_rewrite\('[^']*', 'add primary key", difference.step)
+    return bool(replaced) and difference.states == (None, "42704") and difference.theirs.message.startswith(f'constraint "{replaced[1]}" of')
+
+
+@rule(Remedy.OMIT_STEP)
+def new_type_of_a_key_whose_partition_is_referenced(difference):
+    """A job keeps a foreign key to a partition. PostgreSQL drops the key of the parent first, and fails because of that foreign key."""
+    if difference.states != (None, "2BP01") or not re.search(r"fs_rewrite\('[^']*', 'alter column \w+ type", difference.step):
+        return False
+    return bool(difference.ask("select from pg_constraint join pg_class c on c.oid = confrelid where relispartition and conparentid = 0"))
+
+
 @rule(Remedy.NONE)
 def comment_on_a_replaced_primary_key(difference):
     """A job passes the comment of a primary key on to the new one. The statement that stands for the job drops it with the old key."""
@@ -156,6 +171,8 @@ def time_at_which_an_arbiter_is_rejected(difference):
     """PostgreSQL computes the constants before it looks for an arbiter, and rejects a deferrable one only when a row reaches it."""
     if difference.states[:1] == ("55000",) and re.match("ON CONFLICT .* deferrable constraint", difference.ours.message):
         return not difference.step_has("^prepare")
+    if difference.states[1:] == ("55000",) and "deferrable unique constraints" in difference.theirs.message:
+        return is_row_error(difference.ours) and may_write_several_rows(difference)
     return difference.states[:1] == ("42P10",) and "ON CONFLICT" in difference.ours.message and is_row_error(difference.theirs)
 
 
@@ -171,7 +188,9 @@ def order_of_errors_in_a_definition(difference):
 
 @rule(Remedy.NONE)
 def order_of_errors_in_the_targets_of_a_write(difference):
-    """PostgreSQL finds an assignment to a generated column only after it has analyzed the whole statement."""
+    """PostgreSQL finds an assignment to a generated column only after it has analyzed the whole statement, but before it looks for an arbiter."""
+    if difference.states == ("42P10", "428C9"):
+        return "ON CONFLICT" in difference.ours.message
     return difference.states[:1] == ("428C9",) and (difference.theirs.state or "").startswith(("22", "42"))
 
 
@@ -286,6 +305,16 @@ def order_in_which_a_statement_numbers_rows(difference):
     """MERGE, UPDATE and the actions of foreign keys take the values of a sequence in the order of their plan."""
     takes_values = difference.history_has("serial|identity|nextval") and difference.history_has("^merge|= default|(update|delete) set default")
     return takes_values and has_exchanged_numbers(difference)
+
+
+@rule(Remedy.OMIT_STEP)
+def order_of_actions_that_take_keys_from_a_sequence(difference):
+    """SET DEFAULT can give a row a key that the same statement removes. Whether that is noticed at once depends on the order of the rows."""
+    if difference.states != ("23503", None) or difference.theirs.tag in ("DELETE 0", "DELETE 1", "UPDATE 0", "UPDATE 1"):
+        return False
+    name = re.match(r'update or delete on table "\w+" violates foreign key constraint "(\w+)"', difference.ours.message)
+    is_deferred_action = name and difference.history_has(rf"constraint {name[1]} foreign key .* set default.* deferrable")
+    return bool(is_deferred_action) and difference.history_has("serial|identity|nextval")
 
 
 @rule(Remedy.END)
@@ -434,6 +463,17 @@ def default_partition_beside_a_list_with_null(difference):
     """ATTACH PARTITION in PostgreSQL 15 searches the default partition only for the null of such a list, and so strands its other rows."""
     is_refused = difference.states[:1] == ("23514",) and "for default partition" in difference.ours.message
     return is_refused and difference.step_has(r"attach partition \S+ for values in \((null, |.*, null\b)")
+
+
+@rule(Remedy.OMIT_STEP)
+def pruning_of_a_nested_default_partition(difference):
+    """PostgreSQL 15 can prune one that has matching rows (findings/postgres-pruning-drops-nested-default.sh). Without pruning, it has FileStore's rows."""
+    if difference.aspect != "tag" or len(difference.transaction) > 1 or not difference.step_has("^select .* or ") or difference.step_has(r"fn\d|tester\.|nextval"):
+        return False
+    if not difference.history_has(r"partition of \S+ default|attach partition .* default"):
+        return False
+    rows = difference.ask(f"set local enable_partition_pruning = off; {steps.without_hints(difference.statement)}")
+    return collections.Counter(rows) == collections.Counter(difference.ours.rows)
 
 
 @rule(Remedy.OMIT_STEP)
@@ -617,9 +657,9 @@ def sequence_after_a_rollback_of_its_persistence(difference):
 
 
 @rule(Remedy.END)
-def trigger_on_a_generated_column_in_an_upsert(difference):
-    """In INSERT … ON CONFLICT DO UPDATE, PostgreSQL 15 counts every generated column as updated, and so fires the triggers for UPDATE OF it."""
-    if difference.aspect != "traces" or difference.ours or not difference.step_has("on conflict .*do update"):
+def trigger_on_a_generated_column_in_an_upsert_or_a_merge(difference):
+    """In MERGE and INSERT … ON CONFLICT DO UPDATE, PostgreSQL 15 counts every generated column as updated, and so fires the triggers for UPDATE OF it."""
+    if difference.aspect != "traces" or difference.ours or not difference.step_has("on conflict .*do update|^merge .* then update"):
         return False
     generated = "|".join(re.findall(r"(\w+) \w+ generated always as \(", " ".join(difference.history)))
     watches = (rf"trigger {trace.split()[0]} .*update of [\w, ]*\b({generated})\b" for trace in difference.theirs)
@@ -759,6 +799,15 @@ def denied_call_in_a_query_without_rows(difference):
     if not denied or difference.theirs.tag != "SELECT 0" or not difference.step_has(rf" where .*\b{denied[1]}\("):
         return False
     return difference.history_has(rf"^revoke .*\b({denied[1]}|all (functions|routines))\b.* from .*public") and difference.history_has("partition by")
+
+
+@rule(Remedy.OMIT_STEP)
+def denied_source_without_partitions(difference):
+    """FileStore requires SELECT on each table of a MERGE, even on a partitioned one that can have no rows."""
+    denied = difference.states == ("42501", None) and re.fullmatch(r"permission denied for table (\w+)", difference.ours.message)
+    if not denied or difference.theirs.tag != "MERGE 0" or not difference.step_has(rf"using \(select .* from (\w+\.)?{denied[1]}\b"):
+        return False
+    return difference.history_has(rf"^create table (\w+\.)?{denied[1]} .*partition by") and not difference.history_has(rf"^grant .*\b{denied[1]}\b")
 
 
 @rule(Remedy.OMIT_STEP)
@@ -953,6 +1002,36 @@ def medium_value_in_an_index(difference):
 def column_privileges_from_an_option_on_the_table(difference):
     """They depend on that grant option, whereas PostgreSQL leaves them in place (Docs/SQL.md)."""
     return difference.states == ("2BP01", None) and difference.step_has("^revoke") and difference.history_has(r"^grant \w+ \(")
+
+
+@rule(Remedy.OMIT_STEP)
+def row_type_that_changes_under_a_held_cursor(difference):
+    """A held cursor has printed its rows at the commit. PostgreSQL prints them at each FETCH, with the attributes that have been added since."""
+    if difference.aspect != "rows" or not difference.step_has("^fetch") or not difference.history_has("^declare .* with hold"):
+        return False
+    ours, theirs = ([[value and re.sub(r",+\)", ")", value) for value in row] for row in result.rows] for result in (difference.ours, difference.theirs))
+    return ours == theirs and difference.history_has("add (column|attribute)")
+
+
+@rule(Remedy.END)
+def generated_column_that_a_cascade_drops_only_from_the_parent(difference):
+    """The child's column becomes local. PostgreSQL still counts it as inherited, although no parent has it."""
+    if difference.symptom() != "catalog of columns, property 6 and 7" or not difference.history_has(r"^alter table only \S+ drop column .*cascade"):
+        return False
+    return all(row[5:8] == ("s", "t", "0") for row in map(tuple, difference.ours))
+
+
+@rule(Remedy.OMIT_STEP)
+def unchanged_type_in_a_row_type_in_use(difference):
+    """While a column has a table's row type, PostgreSQL refuses every change of a type in that table, and FileStore only one to another type."""
+    if difference.states != (None, "0A000") or "uses its row type" not in difference.theirs.message:
+        return False
+    # The committed type must still be the column's.
+    if any(step.startswith("alter table") for step in difference.transaction[:-1]):
+        return False
+    change = re.fullmatch(r"alter table (?:only )?(\S+) alter column (\w+) type (\w+)( using [^,]*)?", difference.step)
+    return bool(change) and bool(difference.ask(f"""select from pg_attribute where attrelid = to_regclass('{change[1]}')
+        and attname = '{change[2]}' and atttypid = to_regtype('{change[3]}') and atttypmod = -1"""))
 
 
 @rule(Remedy.OMIT_STEP)
