@@ -172,6 +172,24 @@ class OpenTransactions(Case):
         with self.assertRaisesRegex(psycopg.errors.SerializationFailure, "^the transaction lost a lock because .* did not hear from this node"):
             holder.execute("insert into made values (2)")
 
+    @marks.full
+    def test_storage_that_the_next_holder_of_a_lock_has_dropped_is_not_reported_as_corruption(self):
+        def is_dropped():
+            return "typed" not in self.database.stored_tables()
+
+        self.client.call("POST", "/v1/tables", {"name": "typed", "columns": [{"name": "id", "type": "int64"}], "primary_key": ["id"]})
+        # The holder keeps seeing its own version of the descriptor, which names the dropped storage.
+        holder = self.begin("alter table typed add constraint positive check (id > 0) not valid", node=2)
+        self.cluster.pause(2)
+        try:
+            self.sql.execute("drop table typed")
+            self.database.wait(is_dropped, "the storage is dropped")
+        finally:
+            self.cluster.resume(2)
+        self.connect(2).execute("create table learns_the_directory (id integer)")
+        with self.assertRaises(psycopg.errors.SerializationFailure):
+            holder.execute("select from typed")
+
 
 @marks.full
 class BusyClients(Case):

@@ -26,25 +26,35 @@ struct StorageFinder {
     guard try latestRow(.version) == transaction.stored.version else {
       throw lostStorage(of: table, index: index)
     }
+    // The transaction's own version of the descriptor hides what the next holder of a lost lock has committed.
+    let name = index?.storage ?? table.storage
+    if hasWritten(table), try latestVersion(of: table)?.storageNames.contains(exactly: name) != true {
+      throw lostStorage(of: table, index: index)
+    }
     throw SQLError(
       .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
-      detail: "There is no stored table \(index?.storage ?? table.storage) in its format.")
+      detail: "There is no stored table \(name) in its format.")
   }
 
   /// Throws 40001 if a table has lost its named storage since the snapshot. A new table with that name would seem to be empty, and its
   /// access list would apply to the old table's indexes.
   func checkStillHasNamedStorage(_ table: TableDescriptor) throws {
-    let key = CatalogKey.object(table.oid)
-    guard transaction.definitions.changes?.writes.keys.contains(key) != true,
-      try !transaction.isCatalogKnownToBeLatest()
-    else { return }
-    if let row = try latestRow(key), case .table(let latest) = try transaction.stored.decode(row, of: table.oid),
-      latest.hasNamedStorage
-    {
-      return
-    }
+    guard !hasWritten(table), try !transaction.isCatalogKnownToBeLatest() else { return }
+    if try latestVersion(of: table)?.hasNamedStorage == true { return }
     try transaction.checkPreconditions()
     throw lostStorage(of: table, index: nil)
+  }
+
+  private func hasWritten(_ table: TableDescriptor) -> Bool {
+    transaction.definitions.changes?.writes.keys.contains(.object(table.oid)) == true
+  }
+
+  /// Returns the last committed descriptor, or nil if there is none.
+  private func latestVersion(of table: TableDescriptor) throws -> TableDescriptor? {
+    guard let row = try latestRow(.object(table.oid)),
+      case .table(let latest) = try transaction.stored.decode(row, of: table.oid)
+    else { return nil }
+    return latest
   }
 
   private func latestRow(_ key: CatalogKey) throws -> [UInt8]? {
