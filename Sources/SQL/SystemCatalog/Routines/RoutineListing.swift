@@ -185,7 +185,7 @@ struct RoutineListing {
         row["grantor"] = .text(item.grantor)
         row["grantee"] = .text(isPublic ? "PUBLIC" : item.grantee)
         row["privilege_type"] = .text("EXECUTE")
-        row["is_grantable"] = answer(item.grantee == routine.owner || !item.grantable.isEmpty)
+        row["is_grantable"] = answer(!principal.policy.grantable(of: item, on: securable(routine)).isEmpty)
         rows.append(row)
       }
     }

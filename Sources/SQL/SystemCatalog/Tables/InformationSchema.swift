@@ -490,17 +490,17 @@ struct InformationSchema {
   private func grants(
     of privileges: Privileges, on object: Securable, column: UInt16? = nil, named name: Row, includesPublic: Bool
   ) -> [Row] {
-    let list = principal.policy.list(of: object)
-    return list.items(on: column).flatMap { item -> [Row] in
+    principal.policy.list(of: object).items(on: column).flatMap { item -> [Row] in
       let isPublic = item.grantee == AccessList.Item.everyone
       guard principal.inherits(item.grantor) || (isPublic ? includesPublic : principal.inherits(item.grantee)) else {
         return []
       }
+      let grantable = principal.policy.grantable(of: item, on: object)
       return Privileges.all.filter { item.privileges.intersection(privileges).contains($0.privilege) }.map { granted in
         let own: Row = [
           "grantor": .text(item.grantor), "grantee": .text(isPublic ? "PUBLIC" : item.grantee),
           "privilege_type": .text(granted.name),
-          "is_grantable": answer(item.grantee == list.owner || item.grantable.contains(granted.privilege)),
+          "is_grantable": answer(grantable.contains(granted.privilege)),
           "with_hierarchy": answer(granted.privilege == .select),
         ]
         return merged(name, own)
@@ -696,4 +696,12 @@ struct InformationSchema {
 
 extension Relation {
   fileprivate var isView: Bool { if case .system(let table) = self { table.isView } else { kind == .view } }
+}
+
+extension AccessPolicy {
+  /// Returns the privileges of an item that its grantee may pass on. A role that has the rights of the owner needs no grant option.
+  func grantable(of item: AccessList.Item, on object: Securable) -> Privileges {
+    let isOwner = item.grantee != AccessList.Item.everyone && Principal(item.grantee, in: self).owns(object)
+    return isOwner ? item.privileges : item.grantable
+  }
 }

@@ -410,3 +410,30 @@ select relname from pg_class where relname in ('t', 'd', 'own', 'b')
 > t
 select count(*) from pg_default_acl
 > 0
+
+-- A role that has the rights of the owner can pass a privilege on without a grant option.
+create role maker
+> CREATE ROLE
+create role partner in role maker
+> CREATE ROLE
+create table made (id integer)
+> CREATE TABLE
+create function make() returns integer return 1
+> CREATE FUNCTION
+alter table made owner to maker
+> ALTER TABLE
+alter function make owner to maker
+> ALTER FUNCTION
+grant select on made to partner, public
+> GRANT
+grant execute on function make to partner
+> GRANT
+select grantee, is_grantable from information_schema.table_privileges where table_name = 'made' and grantee <> 'maker' order by grantee = 'partner'
+> PUBLIC|NO
+> partner|YES
+select is_grantable from information_schema.routine_privileges where routine_name = 'make' and grantee = 'partner'
+> YES
+drop owned by maker
+> DROP OWNED
+drop role maker, partner
+> DROP ROLE
