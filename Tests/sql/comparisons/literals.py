@@ -6,6 +6,7 @@ for a text that it has never seen. PostgreSQL must give that result too, unless 
 
 import argparse
 import collections
+import dataclasses
 import random
 import re
 import sys
@@ -52,9 +53,11 @@ def form(string):
     return re.sub(r"[a-zA-Z]+", "a", re.sub(r"\d+", "0", string))
 
 
-def exact(outcome):
+def exact(statement, outcome):
+    """Returns all that must not depend on the plan. A plan is shared if its estimates are similar, so an undefined order may differ."""
     result, rows_left = outcome
-    return result, result.position, rows_left
+    arrange = list if statement.endswith(Generator.IN_ORDER) else collections.Counter
+    return dataclasses.replace(result, rows=arrange(result.rows)), result.position, rows_left
 
 
 def compare(server, reference, seed, count):
@@ -81,7 +84,7 @@ def compare(server, reference, seed, count):
             shared = differential.outcome(second, kind, statement, binary)
             own = differential.outcome(first, kind, f"{statement} /* {number} {variant} */", binary)
             counts["failed" if own[0].state else "succeeded"] += 1
-            if exact(shared) != exact(own):
+            if exact(statement, shared) != exact(statement, own):
                 problems.append(f"{statement}\n  after:  {original}\n  shared: {differential.show(shared[0], own[0])}"
                                 f"\n  own:    {differential.show(own[0], shared[0])}")
             elif not binary and not shared[0].state:
