@@ -259,6 +259,13 @@ def order_of_a_denied_sequence_and_an_error_in_a_row(difference):
 
 
 @rule(Remedy.NONE)
+def order_of_a_violated_domain_and_a_denied_sequence(difference):
+    """FileStore converts the given values of a row before it computes the defaults, and PostgreSQL goes by the order of the columns."""
+    return difference.states[1:] == ("42501",) and "denied for sequence" in difference.theirs.message and (
+        is_row_error(difference.ours) and re.match("(value for )?domain ", difference.ours.message) is not None)
+
+
+@rule(Remedy.NONE)
 def order_of_a_read_only_transaction_and_another_error(difference):
     """The statement would fail for another reason even in a transaction that can write."""
     is_invalid = all(state and state.startswith((*DEFINITION_ERRORS, "22", "25001", "25006")) for state in difference.states)
@@ -1019,6 +1026,17 @@ def generated_column_that_a_cascade_drops_only_from_the_parent(difference):
     if difference.symptom() != "catalog of columns, property 6 and 7" or not difference.history_has(r"^alter table only \S+ drop column .*cascade"):
         return False
     return all(row[5:8] == ("s", "t", "0") for row in map(tuple, difference.ours))
+
+
+@rule(Remedy.END)
+def check_that_is_dropped_with_a_column_only_from_the_parent(difference):
+    """The child's check becomes local. PostgreSQL still counts it as inherited, although no parent has it."""
+    if difference.symptom() != "catalog of constraints, property 3 and 4" or not difference.history_has(r"^alter table only \S+ drop column"):
+        return False
+    if not all(row[1].startswith("CHECK") and tuple(row[3:5]) == ("t", "0") for row in difference.ours):
+        return False
+    return not any(difference.ask(f"""select from pg_inherits join pg_constraint on conrelid = inhparent
+        where inhrelid = to_regclass('{table}') and conname = '{name}'""") for table, _, name in (row[0].split() for row in difference.ours))
 
 
 @rule(Remedy.OMIT_STEP)

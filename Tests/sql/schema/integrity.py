@@ -122,7 +122,8 @@ def _index_against_table(session, index, method, key, source):
     result = session.run(f"select (t.*)::text {source} and {condition}")
     session.require("set enable_indexscan = off; set enable_seqscan = on")
     # A stored value can violate a check of its domain that is NOT VALID, and then cannot be written as a constant.
-    if result.state == "23514":
+    # So can a composite value that got one field while it was null: as in PostgreSQL, the other fields become null unchecked.
+    if result.state == "23514" or (result.state == "23502" and result.message.startswith("domain ")):
         return
     if result.state:
         raise RuntimeError(f"{result.state} {result.message}, in a scan of {index}")

@@ -56,7 +56,12 @@ def write_row(choose):
         raise Inapplicable
     row = {column.name: "null" if choose.chance(0.1) else choose.constant(column) for column in (others if method == "PUT" else choose.some(others))}
     assigned = row if method == "PATCH" else key | row
-    present = f"update only {name} set {', '.join(f'{column} = {value}' for column, value in assigned.items())} where {where}"
+    # A put may name an identity in its key, which an UPDATE cannot assign.
+    identities = {column.name for column in table.columns if column.is_identity}
+    updates = [f"{column} = {value}" for column, value in assigned.items() if column not in identities]
+    if method == "PUT" and not updates:
+        raise Inapplicable
+    present = f"update only {name} set {', '.join(updates)} where {where}"
     absent = "raise no_data_found"
     if method == "PUT":
         absent = f"insert into {name} ({', '.join(assigned)}) overriding system value values ({', '.join(assigned.values())})"
