@@ -40,7 +40,8 @@ def vary(statement, chance, strings):
         if SAMPLE.search(statement, 0, match.start()):
             return chance.choice(["0", "100"])
         if text.startswith("'"):
-            return chance.choice(strings[form(text)] or [text])
+            # Other bounds or another step can make a series of timestamps fill the memory.
+            return text if "generate_series(timestamp" in statement else chance.choice(strings[form(text)] or [text])
         if chance.random() < 0.2 and not EXPENSIVE.search(statement.replace("::", "")):
             return chance.choice(BOUNDARIES)
         return text[:-1] + str(chance.randrange(10))

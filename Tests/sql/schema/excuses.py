@@ -526,10 +526,11 @@ def columns_of_invalid_key(difference, name):
 
 
 def updates_other_columns(statement, columns):
-    """Returns whether the statement is an UPDATE that assigns to the columns at most the numbers that its condition requires."""
+    """Returns whether the statement is an UPDATE that assigns to the columns at most themselves, or the numbers that its condition requires."""
     assignments, *condition = re.sub("'[^']*'", "", statement).partition(" set ")[2].rsplit(" where ", 1)
     required = condition[0].split(" and ") if condition and re.fullmatch(r"\w+ = \d+( and \w+ = \d+)*", condition[0]) else []
-    changes = " ".join(assignment for assignment in assignments.split(", ") if assignment not in required)
+    changes = " ".join(assignment for assignment in assignments.split(", ")
+                       if assignment not in required and not re.fullmatch(r"(\w+) = \1", assignment))
     return statement.startswith("update ") and columns.isdisjoint(re.findall(r"\w+", changes))
 
 
@@ -1053,6 +1054,15 @@ def unchanged_type_in_a_row_type_in_use(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def default_of_an_identity_through_a_view(difference):
+    """PostgreSQL replaces DEFAULT by the view's default, and then rejects that value. FileStore takes the next one of the identity."""
+    assigned = difference.states == (None, "428C9") and re.fullmatch(r'column "(\w+)" can only be updated to DEFAULT', difference.theirs.message)
+    if not assigned or not difference.step_has(rf"^update (\w+\.)?v\d+ .*\b{assigned[1]} = default\b"):
+        return False
+    return not re.search(rf"\b{assigned[1]} = (?!default)", difference.statement.partition(" where ")[0])
+
+
+@rule(Remedy.OMIT_STEP)
 def check_option_on_a_computed_view(difference):
     """A view with aggregates or only computed columns can have a check option, and is not writable (Docs/SQL/Triggers.md)."""
     return difference.states == (None, "0A000") and "WITH CHECK OPTION is supported only" in difference.theirs.message
@@ -1146,6 +1156,14 @@ def printed_list_of_a_detached_partition(difference):
     return without_needless_parentheses(ours, operators="AND|OR") == without_needless_parentheses(theirs, operators="AND|OR")
 
 
+@rule(Remedy.NONE)
+def printed_bound_of_a_boolean_domain(difference):
+    """PostgreSQL prints such a bound as a string, and FileStore like that of a boolean."""
+    if difference.symptom() != "catalog of relations, property 4" or not difference.history_has(r"create domain \S+ as boolean"):
+        return False
+    return all(ours[4] == theirs[4].replace("'f'", "false").replace("'t'", "true") for ours, theirs in zip(difference.ours, difference.theirs))
+
+
 def without_casts(text):
     """Also removes the quotes, which depend on the type of a constant."""
     type_name = r"character varying|double precision|time(stamp)? with(out)? time zone|[\w.]+"
@@ -1236,6 +1254,18 @@ def old_row_under_a_root_without_a_key(difference):
     if difference.aspect != "slot" or not difference.history_has("publish_via_partition_root"):
         return False
     return bool(difference.theirs) and sorted(change.replace(": ('O', ", ": ('K', ") for change in difference.ours) == sorted(difference.theirs)
+
+
+@rule(Remedy.END)
+def list_of_all_columns_after_one_was_dropped(difference):
+    """A list of all columns equals no list. PostgreSQL 15 counts the dropped columns too, and so ends the stream."""
+    if difference.aspect != "slot" or list(difference.theirs) != ["error 0A000"]:
+        return False
+    return bool(difference.ask("""select from pg_publication_rel listed join pg_class on pg_class.oid = prrelid
+        where cardinality(prattrs::int2[]) < relnatts and not exists (
+            select from pg_publication_rel join pg_attribute on attrelid = prrelid
+            where prrelid = listed.prrelid and attnum > 0 and not attisdropped and attnum <> all (prattrs::int2[]))
+        and prattrs is not null"""))
 
 
 @rule(Remedy.NONE)
