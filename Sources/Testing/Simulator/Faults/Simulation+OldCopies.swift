@@ -12,11 +12,11 @@ extension Simulation {
     queue.add(.fault(.restore(machine.index)), at: now + wait)
   }
 
-  /// Restores the backup, but only if all other nodes have seen a later state. Otherwise the old copy would be
-  /// undetectable.
+  /// Restores the backup, but only if all other lanes, also those of the same node, have seen a later state. Otherwise a lane would
+  /// admit the old copy, and would later reject the real disk.
   func restore(_ machine: Machine) {
     guard let backup = machine.backup.take(), machines.allSatisfy(isUnharmed) else { return }
-    for other in machines where other.host != machine.host {
+    for other in machines where other !== machine {
       guard let mark = other.peerMemory.mark(of: member(machine)),
         (mark.boot, mark.sequence) > (backup.boot, backup.sequence)
       else { return }
