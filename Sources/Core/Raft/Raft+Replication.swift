@@ -46,7 +46,7 @@ extension RaftGroup {
 
   func tickLeader(into effects: inout RaftEffects) {
     if leadership?.isQuiescent == true { return }
-    if clock >= quorumDeadline { return becomeFollower(in: term, leader: nil, into: &effects) }
+    if clock >= quorumDeadline { return stepDownWithoutQuorum(into: &effects) }
     if let transfer = leadership?.transfer, clock >= transfer.deadline { abandonTransfer(into: &effects) }
     expireLeases(into: &effects)
     guard let due = leadership?.heartbeatAt, clock >= due else { return }
@@ -56,6 +56,16 @@ extension RaftGroup {
     considerQuiescence()
     if leadership?.isQuiescent == true { return }
     broadcastHeartbeat(into: &effects)
+  }
+
+  /// Followers may have accepted an offer to quiesce although their replies were lost. They then have no election timer, and this
+  /// node may still seem alive to them. A request for their pre-votes wakes them.
+  private func stepDownWithoutQuorum(into effects: inout RaftEffects) {
+    let hasOfferedToQuiesce = leadership?.offeredAt != nil
+    becomeFollower(in: term, leader: nil, into: &effects)
+    guard hasOfferedToQuiesce else { return }
+    electionDeadline = clock
+    handleTick(into: &effects)
   }
 
   /// Whether appends can replace the next heartbeat, because all followers have replied recently. They cannot while a
