@@ -279,6 +279,8 @@
     case reclaimAfterExpiry = "reclaim-after-expiry"
     /// A cached table is written while lanes still have leases on it.
     case cachedTableNotRevoked = "cached-table-not-revoked"
+    /// The new shard of a split or a detach does not wait for the leases that the old shard has granted.
+    case leasesForgottenAtSplit = "leases-forgotten-at-split"
     /// A commit that has checked a foreign key against a cached table has no deadline.
     case commitAfterRevocation = "commit-after-revocation"
     /// A commit in one phase under a session's advisory lock has no deadline.

@@ -116,6 +116,7 @@ package final class TableLeaseGrantor {
       replica.canRead(at: lane.now),
       replica.machine.ownsWhole(table), lane.catalog.mayCache(table)
     else { return .declined }
+    replica.noteSpanEpoch(at: lane.now)
     let state = state(of: table, in: replica)
     guard state.revokedMark == nil else { return .declined }
     guard let mark = replica.machine.cachedAt(of: table) else {
@@ -276,8 +277,7 @@ package final class TableLeaseGrantor {
         revoked(revocation, in: replica)
       }
     }
-    // The leases of an earlier leader, or of the shard that had the table before, are not known.
-    return state.leases.hasGrants || lane.now < replica.leases.ledSince + RevocableLease.expiryTime
+    return lane.now < replica.endOfInheritedLeases(at: lane.now) || state.leases.hasGrants
   }
 
   /// Handles a holder's confirmation.

@@ -9,7 +9,7 @@ import FSSQLTypes
 /// - Each row of `sales` refers to an existing good. A removed good never returns, so an orphan would stay one.
 /// - A holder of an advisory lock adds a row to `turns` with the number of rows that it has seen. No two have the same number.
 ///
-/// Some commits are sent just after their node has been cut off, so that they arrive when their lease has ended.
+/// Some commits are sent just after their node has been cut off, so that they arrive when their lease has ended. Others follow a detach.
 final class CachedTableWorkload {
   private unowned let clients: SQLClients
   /// The highest price of good 0 that has been acknowledged.
@@ -74,19 +74,34 @@ final class CachedTableWorkload {
 
   private func change(_ connection: SQLConnection) throws(SQLError) {
     if below(5) == 0 { return try load(connection) }
-    guard below(3) == 0 else {
-      let new = try connection.number(
-        """
-        with changed as (update goods set price = price + 1 where id = 0 returning price)
-        update shelves set price = changed.price from changed where id = 0 returning shelves.price
-        """)
-      price = max(price, new)
-      return
-    }
+    if below(2) == 0, clients.shards.detach("goods") { return try raisePriceAfterDetach(connection) }
+    guard below(3) == 0 else { return try raisePrice(connection) }
     if below(3) == 0 {
       try connection.query("alter table goods set (colocation = '\(clients.pick(["goods", "wares"]))')")
     } else {
       try replace(try someGood(connection), connection)
+    }
+  }
+
+  private func raisePrice(_ connection: SQLConnection) throws(SQLError) {
+    let new = try connection.number(
+      """
+      with changed as (update goods set price = price + 1 where id = 0 returning price)
+      update shelves set price = changed.price from changed where id = 0 returning shelves.price
+      """)
+    price = max(price, new)
+  }
+
+  /// Keeps the lease of the session's lane renewed while `goods` moves, so that the writer meets a lease of the former shard.
+  private func raisePriceAfterDetach(_ connection: SQLConnection) throws(SQLError) {
+    let writeAt = world.now + .milliseconds(200 + below(400))
+    clients.inAnotherSession { [self] (other) throws(SQLError) in
+      if world.now < writeAt { other.sleep(writeAt - world.now) }
+      try raisePrice(other)
+    }
+    while world.now < writeAt + .milliseconds(700), clients.isActive {
+      try readPrices(connection)
+      connection.sleep(.milliseconds(10))
     }
   }
 

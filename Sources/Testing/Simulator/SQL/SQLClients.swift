@@ -23,7 +23,7 @@ final class SQLClients: ScriptedClient {
   private lazy var workload = SQLWorkload(self, log: log)
   private lazy var access = AccessWorkload(self, log: log)
   private lazy var leases = LeaseWorkload(self)
-  private lazy var shards = SQLShards(self)
+  private(set) lazy var shards = SQLShards(self)
   private(set) lazy var workers = TableWorkers(self)
   /// Nil if all tables start in the database's group.
   private(set) lazy var groups: TableGroups? = world.traits.groupsTables ? TableGroups(self) : nil
@@ -333,8 +333,8 @@ final class SQLClients: ScriptedClient {
   private func check(_ error: SQLError) {
     lastFailure = (error, world.now)
     let expected = ["23503", "23505", "40001", "40003", "40P01", "53000", "53100", "55000", "55P03", "57P01", "72000"]
-    // A standby rejects writes, and has no tables or functions at first.
-    let linked = world.site == nil ? [] : ["25006", "42883", "42P01"]
+    // A standby rejects writes, and has no tables, functions or publications at first.
+    let linked = world.site == nil ? [] : ["25006", "42704", "42883", "42P01"]
     guard !isStopped, !(expected + linked).contains(error.state.code) else { return }
     world.fail("valid statements are understood", "\(error.state.code) \(error.message): \(error.detail ?? "")")
   }

@@ -41,6 +41,17 @@ final class SQLShards {
     return tables.isEmpty ? nil : catalog.shard(of: clients.pick(tables).id, .at([]))
   }
 
+  /// Starts to move a table of SQL to a shard of its own. Returns false if it has one already, or if the run has no placement.
+  func detach(_ name: String) -> Bool {
+    guard world.traits.hasPlacement, clients.isActive, !clients.isPreparing,
+      let machine = world.leader(of: Node.systemShard), let catalog = machine.node?.catalog,
+      let table = tables(in: catalog).last(where: { $0.name.hasSuffix("." + name) }),
+      case let shard = catalog.firstShard(of: table.id), catalog.isShared(shard)
+    else { return false }
+    world.sendAsOperator(.job(.detach(shard, table: table.name)), of: machine, after: .microseconds(100))
+    return true
+  }
+
   /// Moves a stored table or index to a shard of its own, or splits it at a small integer key.
   private func splitTables() {
     guard clients.isActive else { return }

@@ -21,31 +21,41 @@ import FSTables
 /// The leases that one leader has granted on one catalog.
 final class CatalogGrants {
   fileprivate var leases = RevocableLease.Grantor()
-  /// Until then, there may be leases from an earlier leader, or from another shard that had the row.
-  fileprivate var inheritedUntil: Instant
-  /// The epoch of the shard's span when `inheritedUntil` was set.
-  fileprivate var spanEpoch: UInt64
+  /// The `InheritedLeases` that end at this time are known not to include one on this catalog.
+  fileprivate var exemptUntil = Instant.zero
+}
 
-  fileprivate init(inheritedUntil: Instant, spanEpoch: UInt64) {
-    self.inheritedUntil = inheritedUntil
-    self.spanEpoch = spanEpoch
-  }
+/// The leases that a leader must assume without knowing them: those of an earlier leader, and those of the shard that had the rows
+/// before. The new shard of a split elects its leader long before it gets its rows, and the old shard grants leases until then.
+private struct InheritedLeases {
+  /// The epoch of the span for which `end` was set. Nil for a new leader.
+  var spanEpoch: UInt64?
+  var end = Instant.zero
 }
 
 /// What a replica knows about leases since it last became the leader.
 struct ReplicaLeases {
-  var ledSince = Instant.zero
-  var spanEpoch: UInt64 = 0
+  fileprivate var inherited = InheritedLeases()
   /// By the catalog's table. Never iterated.
   fileprivate var catalogs: [TableID: CatalogGrants] = [:]
   /// `TableLeaseGrantor` owns it. Iterated only where the order does not matter.
   var tables: [TableID: TableGrants] = [:]
+}
 
-  init() {}
+extension Replica {
+  /// Returns the time until which a lane may have a lease on the shard's rows that this leader has not granted.
+  func endOfInheritedLeases(at now: Instant) -> Instant {
+    noteSpanEpoch(at: now)
+    return leases.inherited.end
+  }
 
-  init(ledSince: Instant, spanEpoch: UInt64) {
-    self.ledSince = ledSince
-    self.spanEpoch = spanEpoch
+  /// Starts the wait for inherited leases if the leader or the span is new. An earlier call only shortens the wait of a later writer.
+  func noteSpanEpoch(at now: Instant) {
+    guard leases.inherited.spanEpoch != machine.spanEpoch else { return }
+    #if PLANTED_BUGS
+      if PlantedBug.leasesForgottenAtSplit.isPlanted, leases.inherited.spanEpoch != nil { return }
+    #endif
+    leases.inherited = InheritedLeases(spanEpoch: machine.spanEpoch, end: now + RevocableLease.expiryTime)
   }
 }
 
@@ -73,32 +83,31 @@ package final class CatalogLeaseGrantor {
   }
 
   package func becameLeader(_ replica: Replica) {
-    replica.leases = ReplicaLeases(ledSince: lane.now, spanEpoch: replica.machine.spanEpoch)
+    replica.leases = ReplicaLeases()
+    replica.noteSpanEpoch(at: lane.now)
   }
 
   /// Returns the leases on a catalog, without those that have expired.
   private func grants(on table: TableID, in replica: Replica) -> CatalogGrants {
-    let catalog =
-      replica.leases.catalogs[table]
-      ?? CatalogGrants(
-        inheritedUntil: replica.leases.ledSince + RevocableLease.expiryTime, spanEpoch: replica.leases.spanEpoch)
+    let catalog = replica.leases.catalogs[table] ?? CatalogGrants()
     replica.leases.catalogs[table] = catalog
-    if catalog.spanEpoch != replica.machine.spanEpoch {
-      catalog.spanEpoch = replica.machine.spanEpoch
-      catalog.inheritedUntil = lane.now + RevocableLease.expiryTime
-    }
+    replica.noteSpanEpoch(at: lane.now)
     catalog.leases.removeExpired(at: lane.now)
     return catalog
   }
 
   /// Whether any lane may have a lease on a catalog, from this leader or from an earlier one.
-  func hasLeases(on table: TableID, in replica: Replica) -> Bool { hasLeases(grants(on: table, in: replica)) }
-
-  private func hasLeases(_ catalog: CatalogGrants) -> Bool {
+  func hasLeases(on table: TableID, in replica: Replica) -> Bool {
+    let catalog = grants(on: table, in: replica)
     #if PLANTED_BUGS
       if PlantedBug.catalogLeaseForgotten.isPlanted { return catalog.leases.hasGrants }
     #endif
-    return catalog.leases.hasGrants || lane.now < catalog.inheritedUntil
+    return catalog.leases.hasGrants || mayHaveInheritedLeases(catalog, in: replica)
+  }
+
+  private func mayHaveInheritedLeases(_ catalog: CatalogGrants, in replica: Replica) -> Bool {
+    let end = replica.endOfInheritedLeases(at: lane.now)
+    return lane.now < end && catalog.exemptUntil != end
   }
 
   private func latestRow(_ key: [UInt8], in replica: Replica, for id: TransactionID) throws(PageMissing) -> RowState? {
@@ -150,13 +159,15 @@ package final class CatalogLeaseGrantor {
     let table = StateKey.table(of: key)
     let catalog = grants(on: table, in: replica)
     // No leader grants a lease on a missing row, so a new database need not wait.
-    if lane.now < catalog.inheritedUntil, let state = try latestRow(key, in: replica, for: id), state.version == nil {
-      catalog.inheritedUntil = .zero
+    if mayHaveInheritedLeases(catalog, in: replica), let state = try latestRow(key, in: replica, for: id),
+      state.version == nil
+    {
+      catalog.exemptUntil = replica.endOfInheritedLeases(at: lane.now)
     }
     for (holder, revocation) in catalog.leases.revocations(on: table, in: replica.shard, term: replica.raft.term) {
       peerSet.send(.transactions(.revokeLease(revocation)), to: holder)
     }
-    return hasLeases(catalog) ? .declined : .done
+    return hasLeases(on: table, in: replica) ? .declined : .done
   }
 
   /// Handles a holder's confirmation.
