@@ -116,7 +116,7 @@ package final class TableLeaseGrantor {
       replica.canRead(at: lane.now),
       replica.machine.ownsWhole(table), lane.catalog.mayCache(table)
     else { return .declined }
-    replica.noteSpanEpoch(at: lane.now)
+    replica.leases.inherited.note(spanEpoch: replica.machine.spanEpoch, at: lane.now)
     let state = state(of: table, in: replica)
     guard state.revokedMark == nil else { return .declined }
     guard let mark = replica.machine.cachedAt(of: table) else {
@@ -277,7 +277,8 @@ package final class TableLeaseGrantor {
         revoked(revocation, in: replica)
       }
     }
-    return lane.now < replica.endOfInheritedLeases(at: lane.now) || state.leases.hasGrants
+    let inheritedUntil = replica.leases.inherited.end(inSpanEpoch: replica.machine.spanEpoch, at: lane.now)
+    return state.leases.hasGrants || lane.now < inheritedUntil
   }
 
   /// Handles a holder's confirmation.

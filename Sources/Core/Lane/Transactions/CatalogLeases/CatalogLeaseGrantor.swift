@@ -25,38 +25,13 @@ final class CatalogGrants {
   fileprivate var exemptUntil = Instant.zero
 }
 
-/// The leases that a leader must assume without knowing them: those of an earlier leader, and those of the shard that had the rows
-/// before. The new shard of a split elects its leader long before it gets its rows, and the old shard grants leases until then.
-private struct InheritedLeases {
-  /// The epoch of the span for which `end` was set. Nil for a new leader.
-  var spanEpoch: UInt64?
-  var end = Instant.zero
-}
-
 /// What a replica knows about leases since it last became the leader.
 struct ReplicaLeases {
-  fileprivate var inherited = InheritedLeases()
+  var inherited = InheritedLeases()
   /// By the catalog's table. Never iterated.
   fileprivate var catalogs: [TableID: CatalogGrants] = [:]
   /// `TableLeaseGrantor` owns it. Iterated only where the order does not matter.
   var tables: [TableID: TableGrants] = [:]
-}
-
-extension Replica {
-  /// Returns the time until which a lane may have a lease on the shard's rows that this leader has not granted.
-  func endOfInheritedLeases(at now: Instant) -> Instant {
-    noteSpanEpoch(at: now)
-    return leases.inherited.end
-  }
-
-  /// Starts the wait for inherited leases if the leader or the span is new. An earlier call only shortens the wait of a later writer.
-  func noteSpanEpoch(at now: Instant) {
-    guard leases.inherited.spanEpoch != machine.spanEpoch else { return }
-    #if PLANTED_BUGS
-      if PlantedBug.leasesForgottenAtSplit.isPlanted, leases.inherited.spanEpoch != nil { return }
-    #endif
-    leases.inherited = InheritedLeases(spanEpoch: machine.spanEpoch, end: now + RevocableLease.expiryTime)
-  }
 }
 
 /// Grants and revokes the leases on the catalogs in the shards that this lane leads.
@@ -84,14 +59,14 @@ package final class CatalogLeaseGrantor {
 
   package func becameLeader(_ replica: Replica) {
     replica.leases = ReplicaLeases()
-    replica.noteSpanEpoch(at: lane.now)
+    replica.leases.inherited.note(spanEpoch: replica.machine.spanEpoch, at: lane.now)
   }
 
   /// Returns the leases on a catalog, without those that have expired.
   private func grants(on table: TableID, in replica: Replica) -> CatalogGrants {
     let catalog = replica.leases.catalogs[table] ?? CatalogGrants()
     replica.leases.catalogs[table] = catalog
-    replica.noteSpanEpoch(at: lane.now)
+    replica.leases.inherited.note(spanEpoch: replica.machine.spanEpoch, at: lane.now)
     catalog.leases.removeExpired(at: lane.now)
     return catalog
   }
@@ -106,7 +81,7 @@ package final class CatalogLeaseGrantor {
   }
 
   private func mayHaveInheritedLeases(_ catalog: CatalogGrants, in replica: Replica) -> Bool {
-    let end = replica.endOfInheritedLeases(at: lane.now)
+    let end = replica.leases.inherited.end(inSpanEpoch: replica.machine.spanEpoch, at: lane.now)
     return lane.now < end && catalog.exemptUntil != end
   }
 
@@ -162,7 +137,7 @@ package final class CatalogLeaseGrantor {
     if mayHaveInheritedLeases(catalog, in: replica), let state = try latestRow(key, in: replica, for: id),
       state.version == nil
     {
-      catalog.exemptUntil = replica.endOfInheritedLeases(at: lane.now)
+      catalog.exemptUntil = replica.leases.inherited.end(inSpanEpoch: replica.machine.spanEpoch, at: lane.now)
     }
     for (holder, revocation) in catalog.leases.revocations(on: table, in: replica.shard, term: replica.raft.term) {
       peerSet.send(.transactions(.revokeLease(revocation)), to: holder)
