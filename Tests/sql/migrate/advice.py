@@ -292,6 +292,12 @@ def table_was_truncated_during_the_return(scenario, command, match):
 # -- interruptions
 
 
+@error(r"Problem .*terminating connection due to administrator command", Cause.ABORT)
+def abort_has_ended_the_stream(scenario, command, match):
+    """The subscription reports the missing slot only after its next attempt."""
+    run_next(scenario, "abort")
+
+
 @error(r"Problem .*(continues when the cause is gone|PostgreSQL is not following)", Cause.EARLIER_INTERRUPTION)
 def replication_is_reconnecting(scenario, command, match):
     pass

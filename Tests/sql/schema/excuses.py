@@ -368,6 +368,16 @@ def owner_that_does_not_change(difference):
 
 
 @rule(Remedy.OMIT_STEP)
+def prepared_name_in_a_schema_without_usage(difference):
+    """FileStore checks USAGE on a schema for the role that executes a statement, and PostgreSQL only when it parses it (Docs/SQL.md)."""
+    name = re.match(r"execute (\w+)", difference.step)
+    schema = difference.states[:1] == ("42501",) and re.fullmatch(r"permission denied for schema (\w+)", difference.ours.message)
+    if not name or not schema or not difference.history_has(rf"^prepare {name[1]} .*\b{schema[1]}\."):
+        return False
+    return re.search(rf"prepare {name[1]} .*set (local )?(role|session authorization)", "\n".join(difference.history), re.DOTALL)
+
+
+@rule(Remedy.OMIT_STEP)
 def typed_table_without_usage(difference):
     """PostgreSQL 15 checks USAGE on the type for CREATE TABLE … OF, but not for ALTER TABLE … OF (Docs/SQL/Types.md)."""
     is_denied = difference.states == ("42501", None) and difference.ours.message.startswith("permission denied for type")
@@ -543,6 +553,17 @@ def moved_rows_in_a_transition_table_of_merge(difference):
         return False
     ours, theirs = ([re.split(r" (?=\{)", trace.strip()) for trace in traces] for traces in (difference.ours, difference.theirs))
     return all(any(set(own) < set(other) for other in theirs) for own in ours)
+
+
+@rule(Remedy.END)
+def moved_rows_that_an_update_trigger_of_merge_misses(difference):
+    """For the same reason, PostgreSQL 15 hides such a row from the statement triggers for UPDATE."""
+    if difference.aspect != "traces" or not difference.step_has("^merge .* then update") or not difference.history_has("partition by"):
+        return False
+    if len(difference.ours) != len(difference.theirs) or not all(re.search(" STATEMENT UPDATE .* rows", trace) for trace in difference.theirs):
+        return False
+    ours, theirs = ([set(re.findall(r"\{[^{}]*}", trace)) for trace in traces] for traces in (difference.ours, difference.theirs))
+    return all(any(other < own for other in theirs) for own in ours)
 
 
 @rule(Remedy.END)
