@@ -1,4 +1,6 @@
+import FSAPI
 import FSSQLCatalog
+import FSSQLStorage
 import FSSQLTypes
 
 /// Validates the catalog at the end of a schema change (Docs/Decisions/0291).
@@ -21,7 +23,7 @@ package struct EditValidator {
 
   package init(_ transaction: SQLTransaction) { self.transaction = transaction }
 
-  /// Runs a schema change, and validates the objects that it has written. Throws XX000.
+  /// Runs a schema change, and validates the objects that it has written. Throws XX000, or 40001 if a lock has been lost.
   ///
   /// A change that a routine or a script makes inside another one is validated with that, because the catalog can be incomplete until then.
   package func validating<Result>(_ response: Response, _ change: () throws -> Result) throws -> Result {
@@ -50,6 +52,8 @@ package struct EditValidator {
   private func respond(to problems: [CatalogProblem], with response: Response) throws {
     let lines = problems.prefix(Self.listedProblemsMax).map { "\($0.object): \($0.message)" }
     guard let first = lines.first else { return }
+    // After the loss of a lock, the catalog can have the conflicting changes of its next holder. Such a transaction cannot commit.
+    try transaction.storage.execute([.confirmLocks])
     guard response == .error || node.engine.validatesStrictly else {
       for line in lines {
         transaction.session.notices.add(
