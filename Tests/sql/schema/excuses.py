@@ -52,7 +52,8 @@ def obstacle_to_an_online_rewrite(difference):
         # 42704: the type has no hash function. 42P17: the column is generated.
         return difference.ours.state in ("0A000", "42704", "42P17") or (difference.ours.state == "42P16" and "NO INHERIT" in difference.ours.message)
     if difference.step_has("fs_rewrite"):
-        return difference.step_has("^alter table") and difference.ours.state == "0A000"
+        is_inheritance = difference.ours.message.endswith("has a parent or a child") and difference.history_has("inherit")
+        return (difference.step_has("^alter table") or is_inheritance) and difference.ours.state == "0A000"
     return not distributions(difference) and bool(re.search("is not distributed|has no hash partition", difference.ours.message))
 
 
@@ -915,7 +916,8 @@ def trigger_that_updates_a_row_to_the_same_values(difference):
     if difference.states != (None, "27000") or difference.transaction_has("^savepoint"):
         return False
     updates = re.findall(r"returns trigger .* then update (?:only )?(\S+) set (\w+) = (\d+|'\w*'|null)(?: where|;)", "\n".join(difference.history))
-    return any(has_committed_value(difference, *update) for update in updates)
+    assigns_itself = difference.history_has(r"returns trigger .* then update (?:only )?\S+ set (\w+) = \1(?: where|;)")
+    return assigns_itself or any(has_committed_value(difference, *update) for update in updates)
 
 
 def has_committed_value(difference, table, column, constant):
