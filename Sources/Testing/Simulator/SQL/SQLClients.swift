@@ -334,8 +334,9 @@ final class SQLClients: ScriptedClient {
     lastFailure = (error, world.now)
     let expected = ["23503", "23505", "40001", "40003", "40P01", "53000", "53100", "55000", "55P03", "57P01", "72000"]
     // A standby rejects writes, and has no tables, functions or publications at first.
-    let linked = world.site == nil ? [] : ["25006", "42704", "42883", "42P01"]
-    guard !isStopped, !(expected + linked).contains(error.state.code) else { return }
+    let isMissingPublication = error.state.code == "42704" && error.message.hasPrefix("publication ")
+    let isUsualOnStandby = ["25006", "42883", "42P01"].contains(error.state.code) || isMissingPublication
+    guard !isStopped, !expected.contains(error.state.code), world.site == nil || !isUsualOnStandby else { return }
     world.fail("valid statements are understood", "\(error.state.code) \(error.message): \(error.detail ?? "")")
   }
 }
