@@ -547,24 +547,17 @@ def updates_other_columns(statement, columns):
 
 @rule(Remedy.END)
 def moved_rows_in_a_transition_table_of_merge(difference):
-    """PostgreSQL 15 also shows a row that MERGE moves to another partition to the statement triggers for INSERT and DELETE."""
+    """PostgreSQL 15 shows a row that MERGE moves to another partition to the statement triggers for INSERT and DELETE, instead of UPDATE."""
     if difference.aspect != "traces" or not difference.step_has("^merge .* then update") or not difference.history_has("partition by"):
         return False
-    if len(difference.ours) != len(difference.theirs) or not all(re.search(" STATEMENT (INSERT|DELETE) .* rows", trace) for trace in difference.theirs):
+    if len(difference.ours) != len(difference.theirs):
         return False
-    ours, theirs = ([re.split(r" (?=\{)", trace.strip()) for trace in traces] for traces in (difference.ours, difference.theirs))
-    return all(any(set(own) < set(other) for other in theirs) for own in ours)
-
-
-@rule(Remedy.END)
-def moved_rows_that_an_update_trigger_of_merge_misses(difference):
-    """For the same reason, PostgreSQL 15 hides such a row from the statement triggers for UPDATE."""
-    if difference.aspect != "traces" or not difference.step_has("^merge .* then update") or not difference.history_has("partition by"):
-        return False
-    if len(difference.ours) != len(difference.theirs) or not all(re.search(" STATEMENT UPDATE .* rows", trace) for trace in difference.theirs):
-        return False
-    ours, theirs = ([set(re.findall(r"\{[^{}]*}", trace)) for trace in traces] for traces in (difference.ours, difference.theirs))
-    return all(any(other < own for other in theirs) for own in ours)
+    # A trace is split into its rows and the text that describes the trigger.
+    ours, theirs = ([set(re.split(r" (?:old|new) rows ?| (?=\{)", trace)) - {""} for trace in traces] for traces in (difference.ours, difference.theirs))
+    if all(re.search(" STATEMENT UPDATE .* rows", trace) for trace in difference.theirs):
+        return all(any(other < own for other in theirs) for own in ours)
+    is_other_event = all(re.search(" STATEMENT (INSERT|DELETE) .* rows", trace) for trace in difference.theirs)
+    return is_other_event and all(any(own < other for other in theirs) for own in ours)
 
 
 @rule(Remedy.END)
