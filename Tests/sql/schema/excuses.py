@@ -524,11 +524,15 @@ def invalid_foreign_key_in_a_row_that_is_written_twice(difference):
 
 
 def columns_of_invalid_key(difference, name):
-    """Returns all names that the columns of a foreign key have had. The set is empty unless the key was declared NOT VALID."""
+    """Returns the names of a foreign key's columns, perhaps with former ones. The set is empty unless the key was declared NOT VALID."""
     history = "\n".join(difference.history)
     declarations = re.findall(rf"constraint {name} foreign key \(([^)]*)\).* not valid", history)
     if not declarations:
         return set()
+    is_committed = not difference.transaction_has("^alter ")
+    query = f"select attname from pg_constraint join pg_attribute on attrelid = conrelid and attnum = any(conkey) where conname = '{name}'"
+    if is_committed and (rows := difference.ask(query)):
+        return {column for (column,) in rows}
     columns = set(declarations[-1].split(", "))
     for old, new in re.findall(r"rename column (\w+) to (\w+)", history[history.rindex(f"constraint {name} foreign key"):]):
         if old in columns:
@@ -759,6 +763,38 @@ def table_with_pending_checks(difference):
     """A table can be altered, truncated and dropped while checks of its constraints are pending, which are not triggers (Docs/SQL.md)."""
     is_pending = difference.states[1:] == ("55006",) and "pending trigger events" in difference.theirs.message
     return is_pending and difference.history_has(r"(key|unique|exclude|references|alter constraint) .*deferrable")
+
+
+@rule(Remedy.OMIT_STEP)
+def change_that_pending_events_do_not_prevent(difference):
+    """CREATE INDEX, OWNER TO and storage hints leave the rows as the events have them (Docs/SQL/Triggers.md)."""
+    is_pending = difference.states[1:] == ("55006",) and "pending trigger events" in difference.theirs.message
+    return is_pending and difference.step_has(r"^create (unique )?index |^alter table \S+ (owner to \w+|set (un)?logged|set \(fillfactor[^)]*\))$")
+
+
+@rule(Remedy.OMIT_STEP)
+def expression_of_a_tree_with_three_levels(difference):
+    """PostgreSQL 15 refuses DROP EXPRESSION if a child has children, as if the statement had ONLY."""
+    is_refused = difference.states == (None, "0A000") and "DROP EXPRESSION must be applied to child tables" in difference.theirs.message
+    return is_refused and not difference.step_has("^alter table (if exists )?only ")
+
+
+@rule(Remedy.OMIT_STEP)
+def concurrent_refresh_by_an_owner_without_privileges(difference):
+    """PostgreSQL changes the rows with statements that need the owner's privileges. FileStore refreshes as usual (Docs/SQL/Views.md)."""
+    view = re.match(r"refresh materialized view concurrently (?:\w+\.)?(\w+)", difference.step)
+    is_denied = view and difference.states == (None, "42501") and difference.theirs.message == f"permission denied for materialized view {view[1]}"
+    return bool(is_denied) and difference.history_has(rf"^revoke .* on .*\b({view[1]}|all tables)\b")
+
+
+@rule(Remedy.END)
+def orphan_that_a_deferred_trigger_removes(difference):
+    """Deferred foreign keys are checked after the deferred triggers, and in PostgreSQL between them (Docs/SQL/Triggers.md)."""
+    violated = difference.states == (None, "23503") and re.match(r'insert or update on table "(\w+)"', difference.theirs.message)
+    if not violated or not difference.step_has("^(commit|set constraints)"):
+        return False
+    function = re.search(rf"function (tf\d)\(\) returns trigger .* then delete from (only )?{violated[1]}\b", "\n".join(difference.history))
+    return bool(function) and difference.history_has(rf"^create constraint trigger .*defer.* function {function[1]}\(")
 
 
 @rule(Remedy.OMIT_STEP)

@@ -67,13 +67,6 @@ def empty_index_needs_no_execute(difference):
 
 
 @rule(Remedy.OMIT_STEP)
-def persistence_changes_despite_pending_triggers(difference):
-    """SET LOGGED and SET UNLOGGED only store a hint, and do not look for pending trigger events."""
-    is_pending = difference.states == (None, "55006") and "pending trigger events" in difference.theirs.message
-    return is_pending and difference.step_has(r"^alter table \S+ set (un)?logged$")
-
-
-@rule(Remedy.OMIT_STEP)
 def cascade_precedes_the_check_of_an_older_key(difference):
     """Of two foreign keys on the same columns, the one that cascades can act first. PostgreSQL takes them in the order of their creation."""
     name = difference.states == (None, "23503") and re.match(r'update or delete .* constraint "(\w+)"', difference.theirs.message)
