@@ -902,7 +902,9 @@ def has_planar_values(difference, name):
     names = [name]
     for outer in names:
         definitions = (step for step in difference.history if re.match(rf"(create|alter) (domain|type|table) (\w+\.)?{outer}\b", step))
-        names += set(re.findall(r"\b(?:point|polygon|y\d+)\b", " ".join(definitions))).difference(names)
+        text = " ".join(definitions)
+        sources_of_columns = re.findall(r"(?:partition of |inherits \(|like )(?:\w+\.)?(t\d+)", text)
+        names += {*re.findall(r"\b(?:point|polygon|y\d+)\b", text), *sources_of_columns}.difference(names)
     return "point" in names or "polygon" in names
 
 
