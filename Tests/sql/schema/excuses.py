@@ -41,6 +41,23 @@ def distributions(difference):
     return columns
 
 
+@rule(Remedy.END)
+def rewrite_of_a_type_that_a_temporary_table_uses(difference):
+    """A job runs in its own session, which the temporary objects of other sessions do not hinder (Docs/SQL/Temporary-tables.md)."""
+    user = difference.states == (None, "0A000") and re.search(r'because column "(\w+)\.\w+" uses its row type', difference.theirs.message)
+    return bool(user) and difference.step_has("fs_rewrite") and difference.history_has(rf"^create temp table {user[1]} ")
+
+
+@rule(Remedy.END)
+def replica_identity_of_a_replaced_key(difference):
+    """A job's new primary key stays the replica identity. PostgreSQL has to drop the old key first (Docs/Operating/Rewrites.md)."""
+    if difference.symptom() != "catalog of indexes, property 4" or difference.ours[0][4] != "t":
+        return False
+    index = difference.ours[0][0]
+    is_replaced = difference.history_has(rf"add constraint {index} primary key .*fs_rewrite")
+    return is_replaced and difference.history_has(rf"replica identity using index {index}\b")
+
+
 @rule(Remedy.OMIT_STEP)
 def obstacle_to_an_online_rewrite(difference):
     """A job refuses what it cannot do while writers continue, and a table that could not be partitioned."""
