@@ -53,9 +53,8 @@ def replica_identity_of_a_replaced_key(difference):
     """A job's new primary key stays the replica identity. PostgreSQL has to drop the old key first (Docs/Operating/Rewrites.md)."""
     if difference.symptom() != "catalog of indexes, property 4" or difference.ours[0][4] != "t":
         return False
-    index = difference.ours[0][0]
-    is_replaced = difference.history_has(rf"add constraint {index} primary key .*fs_rewrite")
-    return is_replaced and difference.history_has(rf"replica identity using index {index}\b")
+    replacement = r"replica identity using index (\w+)\b.*drop constraint \1, add constraint \w+ primary key [^\n]*fs_rewrite"
+    return re.search(replacement, "\n".join(difference.history), re.DOTALL) is not None
 
 
 @rule(Remedy.OMIT_STEP)
