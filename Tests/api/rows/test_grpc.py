@@ -106,6 +106,8 @@ def setUpModule():
     unittest.addModuleCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
     cluster.start()
     cluster.wait_ready()
+    # These tests do not retry. On a busy machine, a node can stall for longer than the default, and a write then has an unknown outcome.
+    cluster.run_fscluster("settings", "set", "election-timeout", "2s")
     nodes.update({node: Client(node) for node in (1, 2, 3)})
     nodes[1].tables.Create(described("t", **{kind: kind for kind in VALUES}))
 
