@@ -16,9 +16,6 @@ package final class RunningNode: Sendable {
   }
 
   private let state = Locked(State())
-  /// Keeps stopped servers alive forever, as `filestored` does until it exits, because the kernel may still use their
-  /// buffers.
-  private static let stopped = Locked<[ServerKeeper]>([])
 
   /// The path of the node's log file.
   package let log: String
@@ -32,7 +29,6 @@ package final class RunningNode: Sendable {
     let descriptor = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { throw SystemError("open", log) }
     let thread = Thread { [self] in
-      ignoreLeaks()
       state.withLock { $0.thread = pthread_self() }
       let end = run(configuration, descriptor, limits, prepare)
       close(descriptor)
@@ -48,8 +44,7 @@ package final class RunningNode: Sendable {
     let logger = Logger(label: "node") { _ in LineLog(descriptor: descriptor, level: .info) }
     do throws(StartupError) {
       let server = try Boot.start(configuration, sql: SharedSessionState.self, log: logger, limits: limits)
-      let keeper = ServerKeeper(server: server)
-      RunningNode.stopped.withLock { $0.append(keeper) }
+      KeptServers.add(server)
       server.ignoreMemoryUse()
       prepare(server)
       state.withLock { $0.isStarted = true }
@@ -85,16 +80,6 @@ package final class RunningNode: Sendable {
   /// All lines written so far.
   package var lines: String { (try? String(contentsOfFile: log, encoding: .utf8)) ?? "" }
 }
-
-/// Disables the leak sanitizer for this thread. A stopped server is never freed, and the sanitizer does not recognize
-/// the tagged pointers in enum payloads, such as a link's connection, so it would report false leaks.
-private func ignoreLeaks() {
-  guard let disable = dlsym(nil, "__lsan_disable") else { return }
-  unsafeBitCast(disable, to: (@convention(c) () -> Void).self)()
-}
-
-/// Only keeps a server alive. A server is used by its own thread only.
-private struct ServerKeeper: @unchecked Sendable { let server: Server }
 
 /// Polls `condition` every 5 ms until it holds. Returns false on timeout.
 @discardableResult
