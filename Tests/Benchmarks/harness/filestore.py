@@ -64,8 +64,9 @@ class FileStore:
         return metrics.parse(self.cluster.fetch("/metrics", node=node + 1, seconds=5))
 
     def database_leader(self):
-        """Returns the node that leads the shard of the default database, which must have a table."""
-        return int(self.get("/v1/shards?table=sql.catalog")["shards"][0]["leader"][1:]) - 1
+        """Returns the node that leads the shard of the default database, which must have a table. Waits during an election."""
+        leader = self.processes.wait(lambda: self.get("/v1/shards?table=sql.catalog")["shards"][0]["leader"], "the database has a leader")
+        return int(leader[1:]) - 1
 
     def leader_or_none(self):
         """Returns (leader index,) once all nodes are ready, and otherwise None."""
