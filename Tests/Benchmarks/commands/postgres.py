@@ -380,7 +380,7 @@ def p99_milliseconds(microseconds):
 
 def chart(results):
     """Returns the README's chart for the results, by name, that have a bar there. The best result is first, and a line marks PostgreSQL."""
-    names = sorted((name for name in BARS if name in results), key=lambda name: -results[name]["ratio"])
+    names = sorted((name for name in BARS if name in results), key=lambda name: -round(results[name]["ratio"], 2))
     bars = {BARS[name]: round(results[name]["ratio"], 2) for name in names}
     return "\n".join([
         "```mermaid", "xychart-beta horizontal", """  title "FileStore throughput as a multiple of PostgreSQL 15's (no TLS)\"""",
